@@ -102,7 +102,7 @@ marked * are also builtin TimeoutErrors.
 #   _calls, _watch                       calls without a session
 #   _client, _lock, _several, _election  the public classes
 #   _aio, _aio_lock                      the same for asyncio
-#   _requeue                             when a lock call queues again
+#   _requeue, _outer                     when a lock call queues again
 #   _work                                how managed work is told to stop, and the grace
 #   _threads, _cancels, _task_group_bug  blocking calls for tasks; who has cancelled a task
 

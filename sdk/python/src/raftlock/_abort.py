@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 
 from raftlock._errors import CancelledError
@@ -18,6 +18,8 @@ class Abort:
     def __init__(self) -> None:
         self.wake = Wake()
         self._is_set = False
+        # Runs before each connection and after each read, and can end the call with an error of its own.
+        self.also_check: Callable[[], None] = lambda: None
 
     def set(self) -> None:
         with self.wake:
@@ -27,6 +29,7 @@ class Abort:
     def check(self) -> None:
         if self._is_set:
             raise CancelledError("the call was aborted", applied="unknown")
+        self.also_check()
 
     @contextlib.contextmanager
     def applying(self) -> Iterator[None]:

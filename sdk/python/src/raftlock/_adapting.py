@@ -1,15 +1,19 @@
-"""Helpers shared by the redis-py and tooz adapters and by Guard."""
+"""Helpers shared by the redis-py and tooz adapters, AsyncClient and Guard."""
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import re
 import threading
 import weakref
 from collections.abc import Iterator
+from contextvars import ContextVar
 from typing import Any, Generic, Protocol, TypeVar
 
 Caller = threading.Thread | asyncio.Task[Any]
+
+_acting_for: ContextVar[Caller | None] = ContextVar("raftlock caller", default=None)
 
 
 def current_caller() -> Caller:
@@ -18,6 +22,22 @@ def current_caller() -> Caller:
         return asyncio.current_task() or threading.current_thread()
     except RuntimeError:  # this thread runs no event loop
         return threading.current_thread()
+
+
+def calling_task() -> Caller | None:
+    """Return the task that makes a lock call. wait_for and gather run the call itself in another one."""
+    caller = _acting_for.get() or current_caller()
+    return None if isinstance(caller, threading.Thread) else caller
+
+
+@contextlib.contextmanager
+def acting_for(caller: Caller) -> Iterator[None]:
+    """Let calling_task report an adapter's caller."""
+    before = _acting_for.set(caller)
+    try:
+        yield
+    finally:
+        _acting_for.reset(before)
 
 
 def _running(caller: Caller) -> bool:

@@ -12,6 +12,7 @@ from datetime import timedelta
 from typing import TypeVar
 
 from raftlock._abort import Abort
+from raftlock._adapting import calling_task
 from raftlock._aio_lock import Acquiring, AsyncLock, AsyncLocks, can_await, take_steps
 from raftlock._checks import check_flags, check_name
 from raftlock._client import DEFAULT_TTL, Client
@@ -78,7 +79,9 @@ class AsyncClient:
         make a task of it. With reentrant, only the task that took the lock can take it again.
         """
         terms = make_terms(shared, permits, hold_at_least, hold_at_most)
-        return Acquiring(self._acquire(name, False, ttl, timeout, priority, metadata, terms, reentrant))
+        return Acquiring(
+            self._acquire(name, False, ttl, timeout, priority, metadata, terms, reentrant, calling_task())
+        )
 
     def try_lock(
         self,
@@ -96,7 +99,9 @@ class AsyncClient:
     ) -> Acquiring[AsyncLock]:
         """Take the lock if it is free, else raise HeldError. Await it or use `async with`."""
         terms = make_terms(shared, permits, hold_at_least, hold_at_most)
-        return Acquiring(self._acquire(name, True, ttl, timeout, priority, metadata, terms, reentrant))
+        return Acquiring(
+            self._acquire(name, True, ttl, timeout, priority, metadata, terms, reentrant, calling_task())
+        )
 
     def lock_all(
         self,
@@ -113,7 +118,7 @@ class AsyncClient:
     ) -> Acquiring[AsyncLocks]:
         """Take several locks, all or none, as Client.lock_all does. Await it or use `async with`."""
         terms = make_terms(shared, permits, hold_at_least, hold_at_most)
-        return Acquiring(self._acquire_all(names, ttl, timeout, priority, metadata, terms))
+        return Acquiring(self._acquire_all(names, ttl, timeout, priority, metadata, terms, calling_task()))
 
     async def acquire(
         self,
@@ -335,6 +340,7 @@ class AsyncClient:
         metadata: dict[str, str] | None,
         terms: Terms,
         reentrant: bool,
+        caller: object = None,
     ) -> AsyncLock:
         """Do what Client._acquire does, but wait without blocking the thread."""
         check_name(name)
@@ -344,13 +350,14 @@ class AsyncClient:
         again = self._client._enter_again(name, terms, owner) if reentrant else None
         if again is not None:
             return AsyncLock(again)
-        requeue = self._client._requeue(options, try_)
+        requeue = self._client._requeue(options, caller or owner, try_)
         while True:
-            lock = self._client._handle(name, options, owner)
+            lock = self._client._handle(name, options, owner, caller)
             try:
                 with request_span(ACQUIRE) as span:
                     self._client._request(lock, span, try_, options)
                     await take_steps(lock._granting(requeue.left()))
+                    requeue.check_outer_locks()
                     lock._obtained(span)
                 return AsyncLock(lock)
             except BaseException as err:
@@ -369,14 +376,17 @@ class AsyncClient:
         priority: int,
         metadata: dict[str, str] | None,
         terms: Terms,
+        caller: object = None,
     ) -> AsyncLocks:
         """Do what Client.lock_all does, but wait without blocking the thread."""
         options = make_options(ttl, timeout, priority, metadata, terms)
-        names, requeue = distinct_names(names), self._client._requeue(options)
+        owner = asyncio.current_task()
+        names, requeue = distinct_names(names), self._client._requeue(options, caller or owner)
         while True:
-            taking = self._client._taking(names, options, asyncio.current_task(), requeue.left)
+            taking = self._client._taking(names, options, owner, requeue.left, caller)
             try:
                 await take_steps(taking.steps())
+                requeue.check_outer_locks()
                 return AsyncLocks(AsyncLock(lock) for lock in taking.all(terms.at_most))
             except BaseException as err:  # also a cancellation
                 handles = taking.give_back()

@@ -174,7 +174,7 @@ class Client(Calls):
         passes or the call is interrupted, the request is undone in the background. While
         the call waits, it keeps its place in the queue even if the connection breaks, or an
         agent or the leader fails. If an outage or a pause outlasts the TTL, the call queues
-        again, at the end. But it raises if that has cost the client another lock.
+        again, at the end. But it raises if that has cost this client, thread or task another lock.
 
         ttl: in seconds; by default the client's. A TTL belongs to a session. The client
         opens one session for each TTL that you ask for, 16 at most, and keeps it until the
@@ -276,11 +276,12 @@ class Client(Calls):
         """
         terms = make_terms(shared, permits, hold_at_least, hold_at_most)
         options = make_options(ttl, timeout, priority, metadata, terms)
-        names, requeue = distinct_names(names), self._requeue(options)
+        names, requeue = distinct_names(names), self._requeue(options, threading.current_thread())
         while True:
             taking = self._taking(names, options, threading.current_thread(), requeue.left)
             try:
                 take_steps(taking.steps(), taking.wait)
+                requeue.check_outer_locks()
                 return Locks(taking.all(terms.at_most))
             except BaseException as err:  # also Ctrl-C
                 handles = taking.give_back()
@@ -377,7 +378,7 @@ class Client(Calls):
         again = self._enter_again(name, terms, owner) if reentrant else None
         if again is not None:
             return again
-        requeue = self._requeue(options, try_)
+        requeue = self._requeue(options, owner, try_)
         while True:
             lock = self._handle(name, options, owner)
             try:
@@ -385,6 +386,7 @@ class Client(Calls):
                     self._request(lock, span, try_, options)
                     with give_up.telling(lock._hold.decided.set) if give_up else contextlib.nullcontext():
                         lock._take_steps(lock._granting(requeue.left()))
+                    requeue.check_outer_locks()
                     lock._obtained(span)
                 return lock
             except BaseException as err:
@@ -397,17 +399,22 @@ class Client(Calls):
                     raise
                 lock._take_steps(requeue.pause(err, name))
 
-    def _requeue(self, options: Options, try_: bool = False) -> Requeue:
-        return Requeue(self, self._sessions.sessions, options.limit, try_)
+    def _requeue(self, options: Options, caller: object, try_: bool = False) -> Requeue:
+        return Requeue(self, self._sessions.sessions, options.limit, try_, caller)
 
     def _taking(
-        self, names: list[str], options: Options, owner: object, left: Callable[[], float | None]
+        self,
+        names: list[str],
+        options: Options,
+        owner: object,
+        left: Callable[[], float | None],
+        caller: object = None,
     ) -> MultiAcquire:
         """Prepare one attempt of lock_all. hold_at_most is applied later, by MultiAcquire.all."""
         each = replace(options, terms=Terms(options.terms.message))
         return MultiAcquire(
             names,
-            lambda name: self._handle(name, each, owner),
+            lambda name: self._handle(name, each, owner, caller),
             lambda lock, span, try_: self._request(lock, span, try_, each),
             left,
         )
@@ -437,13 +444,14 @@ class Client(Calls):
                 return f"by {_own_holder(session, lock)}{others}"
         return f"by {found.holder.owner}, with token {found.holder.token}{others}"
 
-    def _handle(self, name: str, options: Options, owner: object) -> Lock:
+    def _handle(self, name: str, options: Options, owner: object, caller: object = None) -> Lock:
         """Make a handle. The lock is requested later, by _request.
 
         owner: the thread or task that takes the lock. Only the owner may re-enter the lock.
+        caller: see Hold.caller.
         """
         lock = Lock(self._session_for(options.ttl or self._ttl), name, self)
-        lock._hold.owner = weakref.ref(owner)
+        lock._hold.owner, lock._hold.caller = weakref.ref(owner), weakref.ref(caller or owner)
         return lock
 
     def _enter_again(self, name: str, terms: Terms, owner: object) -> Lock | None:

@@ -30,6 +30,7 @@ from raftlock._errors import (
 )
 from raftlock._event import Event
 from raftlock._lock import GRACE, Lock
+from raftlock._outer import campaigning
 from raftlock._reads import LockInfo
 from raftlock._terms import make_terms
 from raftlock._timeouts import ONE_TRY, time_left, time_limit
@@ -127,9 +128,10 @@ class Election:
             while not self._stopped.is_set():
                 pause = time_left(CAMPAIGN_EVERY, boottime)
                 try:
-                    term = client._acquire(
-                        self._name, False, self._ttl, None, 0, metadata, terms, False, self._stopped
-                    )
+                    with campaigning():
+                        term = client._acquire(
+                            self._name, False, self._ttl, None, 0, metadata, terms, False, self._stopped
+                        )
                 except RaftLockError as err:
                     if not self._stopped.is_set():
                         campaigns.failed(err)
@@ -179,9 +181,10 @@ class Election:
             except RaftLockError:
                 if term.valid():
                     raise
-        term = self._term = self._client.lock(
-            self._name, ttl=self._ttl, timeout=left(), metadata=metadata, hold_at_most=self._at_most
-        )
+        with campaigning():
+            term = self._term = self._client.lock(
+                self._name, ttl=self._ttl, timeout=left(), metadata=metadata, hold_at_most=self._at_most
+            )
         return term
 
     def proclaim(self, value: str, *, timeout: float | timedelta | None = GRACE) -> None:
@@ -289,9 +292,10 @@ class AsyncElection:
             while True:
                 pause = time_left(CAMPAIGN_EVERY, boottime)
                 try:
-                    term = await self._client.lock(
-                        self._name, ttl=self._ttl, metadata=metadata, hold_at_most=self._at_most
-                    )
+                    with campaigning():
+                        term = await self._client.lock(
+                            self._name, ttl=self._ttl, metadata=metadata, hold_at_most=self._at_most
+                        )
                 except RaftLockError as err:
                     campaigns.failed(err)
                 else:
@@ -317,9 +321,10 @@ class AsyncElection:
             except RaftLockError:
                 if term.valid():
                     raise
-        term = self._term = await self._client.lock(
-            self._name, ttl=self._ttl, timeout=left(), metadata=metadata, hold_at_most=self._at_most
-        )
+        with campaigning():
+            term = self._term = await self._client.lock(
+                self._name, ttl=self._ttl, timeout=left(), metadata=metadata, hold_at_most=self._at_most
+            )
         return term
 
     async def proclaim(self, value: str, *, timeout: float | timedelta | None = GRACE) -> None:

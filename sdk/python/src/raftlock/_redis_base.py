@@ -33,6 +33,7 @@ from raftlock._errors import (
 )
 from raftlock._lock import Lock as Handle
 from raftlock._log import log
+from raftlock._outer import OuterLocks
 from raftlock._plain import PlainLock
 from raftlock._requeue import REQUEUE_PAUSE
 from raftlock._session import on_session_thread
@@ -118,6 +119,8 @@ class Attempt:
         self.token = token.encode() if isinstance(token, str) else bytes(token)
         self._owner = uuid.uuid4().hex
         self._left = time_left(self._limit, boottime)
+        self._outer = OuterLocks(current_caller(), boottime)
+        self._outage: NoLeaderError | None = None  # what has ended an earlier request
 
     @property
     def endless(self) -> bool:
@@ -141,6 +144,9 @@ class Attempt:
 
     def take_plain(self, client: Client, abort: Abort | None = None) -> PlainLock:
         for request in self._requests():
+            if self._outage is not None:
+                abort = abort or Abort()
+                abort.also_check = self._check_outer_locks
             # Abort only a waiting request: the agent cancels no other kind on disconnect.
             aborting = abort.applying() if abort and "wait" in request else contextlib.nullcontext()
             try:
@@ -159,7 +165,9 @@ class Attempt:
             return client.acquire(**request)
         try:
             grant = client.acquire(**request)
-        except NoLeaderError:  # a stopping agent answers that, and the owner keeps its place
+        except NoLeaderError as err:  # a stopping agent answers that, and the owner keeps its place
+            self._outage = err
+            self._check_outer_locks()
             time.sleep(REQUEUE_PAUSE)
             if self._left() == 0:
                 raise
@@ -170,6 +178,12 @@ class Attempt:
             with contextlib.suppress(RaftLockError):
                 grant = client.renew(grant.name, grant.owner, token=grant.token, timeout=AGENT_TIMEOUT)
         return grant if grant.valid() else None
+
+    def _check_outer_locks(self) -> None:
+        """End a wait that an outage has interrupted, if the caller has lost another lock meanwhile."""
+        if self._outage is not None and self._outer.lost():
+            self._outage.applied = "unknown"  # a later request may have got the lock
+            raise self._outage
 
     def _requests(self) -> Iterator[dict[str, Any]]:
         """Yield the arguments for each acquire attempt, until blocking_timeout is used up."""

@@ -13,6 +13,7 @@ from raftlock._errors import (
 )
 from raftlock._event import Event
 from raftlock._lock import Lock, Steps
+from raftlock._outer import OuterLocks
 from raftlock._session import Session
 from raftlock._timeouts import ONE_TRY, time_left
 
@@ -27,7 +28,9 @@ _LEASE_ENDS = (ExpiredError, LostError, NotFoundError, NotWaitingError, SessionE
 class Requeue:
     """One call of lock, try_lock or lock_all. Its timeout covers all its attempts."""
 
-    def __init__(self, client: Calls, sessions: list[Session], limit: float | None, try_: bool) -> None:
+    def __init__(
+        self, client: Calls, sessions: list[Session], limit: float | None, try_: bool, caller: object
+    ) -> None:
         self.left = time_left(limit, client._clock)
         self._one_try_left = time_left(ONE_TRY, client._clock)  # even a call with timeout=0 has this time
         self._client = client
@@ -35,6 +38,8 @@ class Requeue:
         self._was_queued = False
         # The caller may hold locks with other TTLs. The client forgets a session once it has ended.
         self._sessions = [s for s in sessions if s.core.requests.refusal is None]
+        self._outer = OuterLocks(caller, client._clock)
+        self._retried: BaseException | None = None  # what ended the previous attempt
 
     def should_retry(self, err: BaseException, handles: list[Lock]) -> bool:
         """Whether to try again after an attempt with these handles failed with err."""
@@ -44,7 +49,14 @@ class Requeue:
             return False
         self._was_queued = self._was_queued or any(lock._hold.was_queued for lock in handles)
         # If the caller has lost another lock, raise, so that it does not go on without it.
-        return all(map(self._allows, handles)) and not any(map(_just_lost, self._sessions))
+        if self._outer.lost() or any(map(_just_lost, self._sessions)):
+            return False
+        return all(map(self._allows, handles))
+
+    def check_outer_locks(self) -> None:
+        """Call this after each wait: an outage can end an attempt first, and another lock a moment later."""
+        if self._retried is not None and self._outer.lost():
+            raise self._retried
 
     def _allows(self, lock: Lock) -> bool:
         hold = lock._hold
@@ -63,6 +75,7 @@ class Requeue:
             late = WaitTimeout(f"lock {name!r}: the lease ended during the wait", applied="unknown")
             late.undone, late.queued = True, self._was_queued
             raise late from err
+        self._retried = err
         yield Event(), REQUEUE_PAUSE
 
 

@@ -57,11 +57,17 @@ def on_session_thread() -> bool:
     return (this_process(), threading.get_ident()) in _thread_ids
 
 
+def running_sessions() -> list[Session]:
+    """Return the sessions of all clients in this process."""
+    here = this_process()
+    return [session for session, (process, _) in _running.copy().items() if process == here]
+
+
 def can_wait(sessions: Iterable[Session]) -> bool:
     """Whether the threads of these sessions, and of all others, can run while the caller waits."""
-    if sys.is_finalizing() or on_session_thread() or not all(s.can_lock() for s in sessions):
+    if sys.is_finalizing() or on_session_thread():
         return False
-    return all(s.can_lock() or process != this_process() for s, (process, _) in _running.copy().items())
+    return all(session.can_lock() for session in (*sessions, *running_sessions()))
 
 
 # h2 logs each header of a new stream through hpack, and a finalizer's calls can log too.

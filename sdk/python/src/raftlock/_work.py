@@ -29,6 +29,11 @@ OVERDUE_AFTER = 10.0
 _running: ContextVar[tuple[Work, ...]] = ContextVar("raftlock work", default=())
 
 
+def running_work() -> tuple[Work, ...]:
+    """Return the work that the caller belongs to."""
+    return _running.get()
+
+
 def current_lock() -> Lock:
     """Return the lock of the scheduled job, or of the leader's work, that is calling.
 

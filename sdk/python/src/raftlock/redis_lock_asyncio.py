@@ -17,7 +17,7 @@ from collections.abc import Coroutine
 from functools import partial
 from typing import Any, Literal
 
-from raftlock._adapting import Caller, current_caller
+from raftlock._adapting import Caller, acting_for, current_caller
 from raftlock._aio import AsyncClient
 from raftlock._aio_lock import can_await
 from raftlock._lock import Lock as Handle
@@ -105,7 +105,9 @@ class Lock(BaseLock[AsyncClient]):
             if attempt.ttl:
                 take, undo = partial(attempt.take_plain, self._client), partial(attempt.undo, self._client)
                 return self._took(caller, attempt, await in_thread(take, undo))
-            return self._took(caller, attempt, (await attempt.take_renewed(self.client))._lock)
+            with acting_for(caller):
+                taking = attempt.take_renewed(self.client)
+            return self._took(caller, attempt, (await taking)._lock)
         return False
 
     async def _release_for(self, caller: Caller) -> None:

@@ -20,6 +20,7 @@ The modules:
     requests.py    unanswered requests, and locks that must be given back
     backlog.py     acquires that wait until the session has room for more requests
     granted.py     finds a held lock by its name and owner
+    lapses.py      who has lost a lock to an outage, and has not released it yet
     stream.py      the state of the connection
     records.py     Hold, Request, Conversion, GiveBack
     acks.py        acknowledgements of the agent's answers

@@ -228,6 +228,7 @@ class Core:
             if self.stream.phase is Phase.READY:
                 self._ready()
             self._wake_sender()
+        self.holds.lapses.clear()
 
     def _ready(self) -> None:
         """Start sending requests on the stream, or send End if the session is closing."""

@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from raftlock._clock import SECOND
 from raftlock._core.granted import Granted
+from raftlock._core.lapses import Lapses
 from raftlock._core.records import Hold, Renewals, State
 from raftlock._core.requests import Requests
 from raftlock._core.stream import Stream
@@ -26,6 +27,7 @@ class Holds:
         self.next_check = 0  # when the watcher thread next checks the deadlines
         self.newly_lost: list[Hold] = []  # lost locks that are not logged yet
         self.granted = Granted()
+        self.lapses = Lapses()
         self._just_lost = False  # a caller has lost a lock, and the session was not renewed since
         self._seen_expired: list[Hold] = []  # by peek_expired, and not yet marked as lost
         self._stall = self._stall_end = 0  # the length and the end of this process's last stall
@@ -45,7 +47,7 @@ class Holds:
         """
         while self._seen_expired:
             if (hold := self._seen_expired[0]).state is State.HELD:
-                self.lose_and_give_back(hold, self._why_expired(hold, now))
+                self._expire(hold, now)
             del self._seen_expired[0]
         if now < self.soonest:
             return
@@ -57,7 +59,7 @@ class Holds:
             if hold.stop_at < deadline:
                 deadline = hold.stop_at
             if now >= deadline:
-                self.lose_and_give_back(hold, self._why_expired(hold, now))
+                self._expire(hold, now)
             elif deadline < soonest:
                 soonest = deadline
         # Update soonest last, so that the next call redoes the scan if Ctrl-C interrupts the loop.
@@ -68,6 +70,11 @@ class Holds:
         if now >= hold.deadline and hold not in self._seen_expired:
             self._seen_expired.append(hold)
         return hold in self._seen_expired
+
+    def _expire(self, hold: Hold, now: int) -> None:
+        self.lose_and_give_back(hold, self._why_expired(hold, now))
+        if hold.stop_at < hold.lease_end:
+            self.lapses.discard(hold)  # its maximum time has ended, which is no outage
 
     def _why_expired(self, hold: Hold, now: int) -> LostError:
         if hold.stop_at < hold.lease_end:
@@ -132,6 +139,11 @@ class Holds:
         self.lose_expired(now)
         return self._just_lost
 
+    def lapsed(self, caller: object, since: int, now: int) -> bool:
+        """Whether an outage has cost the caller a lock since this time, or since the last renewal."""
+        self.lose_expired(now)
+        return self.lapses.any_since(caller, min(since, self.session_deadline))
+
     def any_held(self) -> bool:
         """Whether a caller holds a lock."""
         return any(hold.handed_over for hold in self._held())
@@ -177,6 +189,8 @@ class Holds:
             self.end(hold, maybe_applied(err))  # granted and lost before the caller got the handle
         else:
             self._just_lost = True
+            if not _is_revoked(hold):
+                self.lapses.add(hold)
             self.end(hold, err)
             hold.lost.set()
             self.newly_lost.append(hold)
@@ -305,8 +319,7 @@ class Holds:
             self._acquire_answered(hold, err)
             self.end(hold, err)
         elif hold.state is State.HELD:
-            revoked = hold.revoked.is_set() or hold.gone == pb.REASON_REVOKED
-            self.lose(hold, lost_error(hold.gone, hold.revocation() if revoked else ""))
+            self.lose(hold, lost_error(hold.gone, hold.revocation() if _is_revoked(hold) else ""))
 
     def missing(self, seq: int) -> None:
         """End and release a hold that the reconcile showed to be unknown to the cluster."""
@@ -320,6 +333,10 @@ class Holds:
             why = LostError("the cluster no longer lists this session as a holder")
             why.__cause__ = error_for(pb.REASON_NOT_HELD)
             self.lose_and_give_back(hold, why)
+
+
+def _is_revoked(hold: Hold) -> bool:
+    return hold.revoked.is_set() or hold.gone == pb.REASON_REVOKED
 
 
 def _note_terms(hold: Hold, standing: pb.Standing) -> None:

@@ -202,6 +202,12 @@ class Locking:
         if hold.state is State.HELD and self._is_last(hold, entry):
             self._requests.give_back(hold.seq)
             self._holds.end(hold, None)
+        self._leave_lost(hold, entry)
+
+    def _leave_lost(self, hold: Hold, entry: object) -> None:
+        """If the lock was lost, note that this handle's caller no longer relies on it."""
+        if hold.lost.is_set() and self._is_last(hold, entry):
+            self._holds.lapses.discard(hold)
 
     def _is_last(self, hold: Hold, entry: object) -> bool:
         """Remove one handle of a reentrant lock, and return whether it was the last."""
@@ -275,6 +281,7 @@ class Locking:
         """
         self._holds.lose_expired(self._clock())
         if hold.state not in (State.HELD, State.RELEASING):
+            self._leave_lost(hold, entry)
             return hold.release
         if not self._is_last(hold, entry):
             return None

@@ -66,6 +66,8 @@ class Hold:
         # A weak reference to the thread or task that took the lock, and may enter it again.
         self.owner: Callable[[], object] | None = None
         self.owner_id = 0  # see Granted
+        # The same for the one that asked for it. They differ if the call ran as a task, as in wait_for.
+        self.caller: Callable[[], object] | None = None
 
         # Called when the lock is released or lost. It must not block, and may be called twice.
         self.on_end: Callable[[], None] | None = None

@@ -1,0 +1,38 @@
+"""Which threads and tasks have lost a lock to an outage or a pause, and may still rely on it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from raftlock._core.records import Hold
+
+
+class Lapses:
+    """The holds whose lease or session has ended, until their handles are released."""
+
+    def __init__(self) -> None:
+        # By the id of the caller, and then by sequence number: the caller, and the end of the lease. The hold
+        # itself would keep its client from being garbage-collected.
+        self._by_caller: dict[int, dict[int, tuple[Callable[[], object], int]]] = {}
+
+    def add(self, hold: Hold) -> None:
+        """Note a lost hold."""
+        if hold.caller is not None and (caller := hold.caller()) is not None:
+            self._by_caller.setdefault(id(caller), {})[hold.seq] = hold.caller, hold.lease_end
+
+    def discard(self, hold: Hold) -> None:
+        """Forget a hold, if it is there."""
+        key = id(hold.caller and hold.caller())
+        if (lapses := self._by_caller.get(key)) is not None:
+            lapses.pop(hold.seq, None)
+            if not lapses:
+                del self._by_caller[key]
+
+    def clear(self) -> None:
+        """Forget all holds."""
+        self._by_caller.clear()
+
+    def any_since(self, caller: object, since: int) -> bool:
+        """Whether this caller has such a hold, whose lease lasted at least until `since`."""
+        lapses = self._by_caller.get(id(caller), {})
+        return any(taker() is caller and end >= since for taker, end in lapses.values())

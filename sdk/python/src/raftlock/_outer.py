@@ -1,0 +1,50 @@
+"""The locks that a caller holds, through any client, while it waits for another."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Iterator
+from contextvars import ContextVar
+
+from raftlock._clock import Clock
+from raftlock._session import running_sessions
+from raftlock._work import running_work
+
+_campaigning: ContextVar[bool] = ContextVar("raftlock campaign", default=False)
+
+
+@contextlib.contextmanager
+def campaigning() -> Iterator[None]:
+    """Mark the waits in this block as an election's, which go on whatever other clients have lost."""
+    before = _campaigning.set(True)
+    try:
+        yield
+    finally:
+        with contextlib.suppress(ValueError):  # a dropped coroutine is closed in another context
+            _campaigning.reset(before)
+
+
+class OuterLocks:
+    """The locks of a waiting thread or task, of that task's thread, and of the job that it belongs to.
+
+    Make it when the wait begins, because nothing remembers a session that has ended.
+    """
+
+    def __init__(self, caller: object, clock: Clock) -> None:
+        self._caller = caller
+        self._thread = threading.current_thread()
+        self._works = running_work()
+        self._sessions = [] if _campaigning.get() else running_sessions()
+        self._began = clock()
+
+    def lost(self) -> bool:
+        """Whether an outage or a pause has cost one of them, and its handle is not released yet."""
+        jobs = [work.lock._hold.caller for work in self._works if not work.over.is_set()]
+        callers = [self._caller, self._thread, *(caller() for caller in jobs if caller)]
+        for session in self._sessions:
+            with session.mutex:
+                now = session.core.clock()
+                if any(session.core.holds.lapsed(caller, self._began, now) for caller in callers):
+                    return True
+        return False
