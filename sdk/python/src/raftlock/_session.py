@@ -109,6 +109,7 @@ class Session:
         # Set by a finalizer, which cannot wait. The watch thread then closes the session.
         self.abandoned = False
         self._dropped: deque[weakref.KeyedRef[Hold, Any]] = deque()  # see warn_if_dropped
+        self._dropped_at: deque[tuple[int, Hold]] = deque()  # those that the watch thread has seen
         self._blocked_since: dict[str, int] = {}  # the locks that are waited for in this outage
         self._threads = [
             threading.Thread(target=self._guarded, args=(work,), name=f"raftlock-{name}", daemon=True)
@@ -383,8 +384,12 @@ class Session:
                 log_later(WARNING, "still waiting for lock %r: %s", name, why)
 
     def _warn_of_dropped_handles(self) -> None:
+        now = self.core.clock()
         while self._dropped:
-            hold = self._dropped.popleft().key
+            self._dropped_at.append((now, self._dropped.popleft().key))
+        # The garbage collector reports a handle before it runs the finalizer that may release it.
+        while self._dropped_at and now - self._dropped_at[0][0] >= SECOND:
+            _, hold = self._dropped_at.popleft()
             if hold.state is State.HELD and None in hold.entries and hold.stop_at == NEVER:
                 log_later(
                     WARNING,
