@@ -16,6 +16,7 @@ var (
 
 	// An outage costs the caller of these a session's lock.
 	inSameSession  = withAsync("lock-in-lock", "redis-in-redis", "campaign-in-lock")
+	inOtherSession = append(withAsync("lock-in-other", "lock_all-in-other"), "lock-in-scheduled")
 	plainInSession = withAsync("redis-timeout-in-redis")
 	inAsyncJob     = []string{"async-lock-in-scheduled"}
 
@@ -46,13 +47,20 @@ func nestedCalls(group, prefix string) calls {
 const (
 	outerIsLost = "the caller must not go on without its outer lock"
 	queuesAgain = "since 0.7.0, a call queues again after its lease has ended"
+	wentOn      = "0.7.0 began the work without the outer lock"
 	waitsOn     = "since 0.7.0, the lock for redis-py waits on when its agent stops"
 )
 
+var v070 = []string{"0.7.0"}
+
 var pythonTable = table{
-	{scenarios: outages, calls: inSameSession, outcome: "session ended", why: outerIsLost},
-	{scenarios: lateGrant, calls: inSameSession, outcome: "lost or session ended", why: outerIsLost},
+	{scenarios: outages, calls: slices.Concat(inSameSession, inOtherSession), outcome: "session ended", why: outerIsLost},
+	{scenarios: lateGrant, calls: slices.Concat(inSameSession, inOtherSession), outcome: "lost or session ended", why: outerIsLost},
+	{scenarios: []string{"agent-stopped"}, calls: plainInSession, outcome: "timeout", why: outerIsLost},
 	{scenarios: leaseEnds, calls: inAsyncJob, outcome: "cancelled", why: "the loss of its lock cancels an async job"},
+
+	{releases: v070, scenarios: leaseEnds, calls: inOtherSession, outcome: "ok", why: wentOn},
+	{releases: v070, scenarios: []string{"agent-stopped"}, calls: plainInSession, outcome: "ok", why: wentOn},
 
 	{releases: v060, scenarios: outages, calls: slices.Concat(sessionWaits, noOwnLoss), outcome: "session ended", why: queuesAgain},
 	{releases: v060, scenarios: lateGrant, calls: slices.Concat(sessionWaits, noOwnLoss), outcome: "lost or session ended", why: queuesAgain},
@@ -71,4 +79,5 @@ var pythonTable = table{
 		outcome: "started beside the rival", why: "0.6.0 returned a plain lock that had expired",
 	},
 	{releases: v060, scenarios: leaseEnds, calls: inAsyncJob, outcome: "cancelled or lost or session ended", why: "the wait could fail before the job was cancelled"},
+	{releases: v060, scenarios: leaseEnds, calls: withAsync("campaign-in-other"), outcome: "lost or session ended", why: queuesAgain},
 }

@@ -49,9 +49,7 @@ class Requeue:
             return False
         self._was_queued = self._was_queued or any(lock._hold.was_queued for lock in handles)
         # If the caller has lost another lock, raise, so that it does not go on without it.
-        if self._outer.lost() or any(map(_just_lost, self._sessions)):
-            return False
-        return all(map(self._allows, handles))
+        return all(map(self._allows, handles)) and not any(map(_just_lost, self._sessions))
 
     def check_outer_locks(self) -> None:
         """Call this after each wait: an outage can end an attempt first, and another lock a moment later."""
@@ -70,7 +68,13 @@ class Requeue:
         return not _just_lost(lock._session)
 
     def pause(self, err: BaseException, name: str) -> Steps:
-        """Wait until the next attempt, or raise WaitTimeout if there is no time left for one."""
+        """Wait until the next attempt, or raise WaitTimeout if there is no time left for one.
+
+        Raises err if the caller has lost an outer lock of another client.
+        """
+        if self._outer.lost():
+            yield Event(), 0  # that lock's async with block cancels the task first, and raises LostError
+            raise err
         if self.left() == 0 and self._one_try_left() == 0:
             late = WaitTimeout(f"lock {name!r}: the lease ended during the wait", applied="unknown")
             late.undone, late.queued = True, self._was_queued
