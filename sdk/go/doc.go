@@ -62,11 +62,11 @@
 //
 // # Goroutines
 //
-// A Session has four goroutines, and Close waits for all of them: run (dials, sends, sends
-// heartbeats), a reader for the current stream, watchDeadlines (marks locks as lost when their
-// deadline passes), and logLosses. A Member has two: run and a reader. A Client has those of its own session,
+// A Session has three goroutines, and Close waits for all of them: run (dials, sends, sends
+// heartbeats), a reader for the current stream, and watchDeadlines (marks locks as lost when their
+// deadline passes). A Member has two: run and a reader. A Client has those of its own session,
 // and gRPC's for its shared connection. They end with Client.Close. An election has one while it
-// waits or works.
+// waits or works. None of these calls your logger: another goroutine does, while there are lines to log.
 //
 // The SDK calls your logger, your dialer and your tracer provider only while it holds no
 // mutex. The functions of WithClock and WithRand may be called with a mutex held, so they must not

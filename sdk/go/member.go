@@ -107,6 +107,7 @@ func (m *Member) Close() {
 	}
 	m.finish(ErrClosed)
 	m.goroutines.Wait()
+	m.cfg.lines.Flush()
 }
 
 // Done is closed when the session has ended, when the member was closed, or when this
@@ -152,7 +153,7 @@ func (m *Member) run(ctx context.Context) {
 			return
 		}
 		pause := m.streamClosed(err)
-		m.log.Debug("member's stream broken", "error", err, "pause", pause)
+		m.cfg.lines.Debug(m.log, "member's stream broken", "error", err, "pause", pause)
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/raftlock/raftlock/sdk/go/internal/logqueue"
 )
 
 const (
@@ -42,7 +44,9 @@ type config struct {
 	grace   time.Duration
 	rand    io.Reader
 	log     *slog.Logger
-	getpid  func() int
+	// lines takes what the SDK's own goroutines log. A client shares it with its own session and its members.
+	lines  *logqueue.Queue
+	getpid func() int
 	// tracers is nil for the global provider.
 	tracers trace.TracerProvider
 
@@ -137,6 +141,8 @@ var noLog = slog.New(slog.DiscardHandler)
 // WithLogger sets the logger for broken streams (level Debug), and for lost locks, long waits for a
 // lock that the same session holds, and sessions that were closed without an answer (Warn). By default,
 // a client's own session (Client.Lock) and all elections log to slog.Default(), and other sessions log nothing.
+//
+// A logger that blocks delays no renewal and no deadline. Close waits up to a second for its last lines.
 func WithLogger(log *slog.Logger) Option { return func(c *config) { c.log = log } }
 
 func defaults() config {
@@ -172,6 +178,7 @@ func (c config) apply(opts []Option) (config, error) {
 	if c.log == nil {
 		c.log = noLog
 	}
+	c.lines = new(logqueue.Queue)
 	if c.clock == nil {
 		if c.clock, c.noClock = hostClock(); c.noClock != nil {
 			c.clock = processClock()

@@ -33,7 +33,7 @@ func (s *Session) run(ctx context.Context) {
 		if s.finishIfDenied(err) {
 			return
 		}
-		s.log.Debug("session stream broken", "error", err, "pause", pause)
+		s.cfg.lines.Debug(s.log, "session stream broken", "error", err, "pause", pause)
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():

@@ -55,7 +55,7 @@ func NewClient(opts ...Option) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{cfg: cfg}
-	c.work = managed.Group{Grace: cfg.grace, Log: c.Logger, Trouble: c.own.trouble}
+	c.work = managed.Group{Grace: cfg.grace, Log: c.Logger, Lines: cfg.lines, Trouble: c.own.trouble}
 	c.linearizable.client, c.stale.client, c.stale.stale = c, c, true
 	return c, nil
 }
@@ -98,7 +98,6 @@ type Session struct {
 	done        chan struct{} // closed by finish
 	wakeSender  chan struct{} // there is something to send; capacity 1
 	wakeWatcher chan struct{} // an earlier deadline; capacity 1
-	wakeLogger  chan struct{} // a lost lock to log; capacity 1
 	stop        context.CancelFunc
 	goroutines  sync.WaitGroup
 
@@ -160,6 +159,7 @@ func (c *Client) Session(ctx context.Context, opts ...Option) (*Session, error) 
 		s.stop()
 		s.goroutines.Wait()
 		s.finish(err)
+		cfg.lines.Flush()
 		return nil, err
 	}
 	return s, nil
@@ -173,7 +173,7 @@ func newSession(cfg config) (*Session, error) {
 	s := &Session{
 		cfg: cfg, pid: cfg.getpid(), id: make([]byte, 16), secret: make([]byte, 32),
 		opened: make(chan struct{}), done: make(chan struct{}),
-		wakeSender: make(chan struct{}, 1), wakeWatcher: make(chan struct{}, 1), wakeLogger: make(chan struct{}, 1),
+		wakeSender: make(chan struct{}, 1), wakeWatcher: make(chan struct{}, 1),
 		unanswered: map[uint64]*request{}, locks: map[uint64]*Lock{}, giveBacks: map[uint64]*giveBack{},
 		inFlight: map[uint64]struct{}{}, held: map[string]*list.List{},
 		leaseState: leaseState{ttls: ttls{current: cfg.ttl}},
@@ -185,7 +185,7 @@ func newSession(cfg config) (*Session, error) {
 	}
 	s.log = cfg.log.With("session", hex.EncodeToString(s.id))
 	s.tracer = cfg.tracer()
-	s.work = managed.Group{Grace: cfg.grace, Log: s.cfg.logger, LogsLoss: cfg.log == noLog, Trouble: s.trouble}
+	s.work = managed.Group{Grace: cfg.grace, Log: s.cfg.logger, Lines: cfg.lines, LogsLoss: cfg.log == noLog, Trouble: s.trouble}
 	return s, nil
 }
 
@@ -194,7 +194,6 @@ func (s *Session) start(ctx context.Context) {
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.goroutines.Go(func() { s.run(ctx) })
 	s.goroutines.Go(func() { s.watchDeadlines(ctx) })
-	s.goroutines.Go(func() { s.logLosses(ctx) })
 }
 
 func (s *Session) awaitOpen(ctx context.Context) error {
@@ -363,7 +362,7 @@ func (s *Session) Close(ctx context.Context) error {
 	err := s.await(ctx, s.done, until)
 	switch {
 	case errors.Is(err, errLeaseEnded):
-		s.log.Warn("session closed without an answer: its lease has ended", "obstacle", s.connectionError())
+		s.cfg.lines.Warn(s.log, "session closed without an answer: its lease has ended", "obstacle", s.connectionError())
 		err = nil
 	case err != nil:
 		err = s.cancelledError("close session: it ends with its lease", AppliedUnknown, err)
@@ -371,6 +370,7 @@ func (s *Session) Close(ctx context.Context) error {
 	s.stop()
 	s.goroutines.Wait()
 	s.finish(refused(raftlockv1.Reason_REASON_SESSION_ENDED, "closed"))
+	s.cfg.lines.Flush()
 	return err
 }
 

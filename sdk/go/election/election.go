@@ -192,6 +192,7 @@ func (e *Election) Resign(ctx context.Context) error {
 		if err := w.Wait(ctx); err != nil {
 			return fmt.Errorf("election %q: resign: the work still runs: %w: %w", e.name, raftlock.ErrCancelled, err)
 		}
+		defer e.group().Lines.Flush() // the end of the grace is logged, and the program may exit next
 	}
 	if err := l.Unlock(ctx); !errors.Is(err, raftlock.ErrLost) {
 		return err

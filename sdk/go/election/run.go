@@ -39,6 +39,7 @@ func (e *Election) Run(ctx context.Context, value string, work func(ctx context.
 		return fmt.Errorf("election %q: %w: work is nil", e.name, raftlock.ErrInvalid)
 	}
 	r := &run{Election: e, group: e.group(), work: work}
+	defer r.group.Lines.Flush() // the program may exit next
 	for ctx.Err() == nil {
 		next := time.After(campaignEvery)
 		if err := r.campaignAndLead(ctx, value); err != nil {
@@ -135,7 +136,7 @@ func (r *run) warn(message string, details ...any) {
 	if r.client != nil && r.client.Logger() != slog.Default() {
 		log = r.client.Logger()
 	}
-	log.With("lock", r.name).Warn(message, details...)
+	r.group.Lines.Warn(log, message, append([]any{"lock", r.name}, details...)...)
 }
 
 func isRevoked(l *raftlock.Lock) bool {

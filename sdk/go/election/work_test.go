@@ -20,9 +20,13 @@ const grace = 7 * time.Second
 type logBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
+	open chan struct{} // if it is set, writes wait until it is closed
 }
 
 func (b *logBuffer) Write(p []byte) (int, error) {
+	if b.open != nil {
+		<-b.open
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.text.Write(p)
@@ -192,6 +196,21 @@ func TestGraceBoundsTheWait(t *testing.T) {
 		}
 		l.log.expect(t, "did not return within the grace", 1)
 		l.log.expect(t, "has not returned", 1)
+	})
+}
+
+func TestBlockedLoggerDoesNotLengthenTheGrace(t *testing.T) {
+	forEach(t, endings, func(t *testing.T, l *leader, e ending) {
+		l.log.open = make(chan struct{})
+		defer close(l.log.open)
+		l.run(t)
+		done := e.startTwice(t, l)
+		time.Sleep(grace)
+		if l.holds() {
+			t.Fatal("the lock is held after the grace")
+		}
+		time.Sleep(time.Second)
+		expectBothDone(t, done)
 	})
 }
 

@@ -16,6 +16,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/raftlock/raftlock/sdk/go/internal/logqueue"
 )
 
 const (
@@ -32,6 +34,8 @@ var GroupOf func(clientOrSession any) *Group
 type Group struct {
 	Grace time.Duration
 	Log   func() *slog.Logger
+	// Lines takes the warnings, so that no lock waits for the logger.
+	Lines *logqueue.Queue
 	// LogsLoss is set if the session itself logs nothing.
 	LogsLoss bool
 	// Trouble returns why no lock can be granted now, or nil if an agent and a quorum are there.
@@ -102,7 +106,7 @@ func (g *Group) WatchWait(name string) (stop func()) {
 				continue
 			}
 			if lasted == troubleAfter {
-				g.Log().Warn("still waiting for a lock", "lock", name, "error", trouble)
+				g.Lines.Warn(g.Log(), "still waiting for a lock", "lock", name, "error", trouble)
 			}
 			lasted += troublePoll
 		}

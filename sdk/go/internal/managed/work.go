@@ -150,7 +150,7 @@ func (w *Work) endGrace() {
 }
 
 func (w *Work) warn(message string, details ...any) {
-	w.group.Log().With("lock", w.lock.Name()).Warn(message, details...)
+	w.group.Lines.Warn(w.group.Log(), message, append([]any{"lock", w.lock.Name()}, details...)...)
 }
 
 func isClosed(c <-chan struct{}) bool {
