@@ -30,7 +30,8 @@ type PlainLock struct {
 	// TTL is written as text in JSON, in seconds: "60s".
 	TTL time.Duration `json:"ttl"`
 	// Deadline is the time until which the holder may rely on the lock, on this host's
-	// CLOCK_BOOTTIME. The cluster frees the lock somewhat later. It is 0 after a release.
+	// CLOCK_BOOTTIME. The cluster frees the lock somewhat later. It is 0 after a release. If the agent
+	// reads another clock, it counts from the request, so call Renew after a long wait.
 	Deadline time.Duration `json:"deadline_nanos"`
 	// Expires is the same time on the host's wall clock, for display only. After a
 	// release, JSON leaves it out.
@@ -308,9 +309,10 @@ func (c *Client) newPlainLock(l *raftlockv1.PlainLock, asked time.Duration) Plai
 	p := PlainLock{Name: l.GetLock(), Owner: l.GetOwner(), Token: l.GetToken(), TTL: toDuration(l.GetTtlNanos()),
 		Deadline: toDuration(l.GetDeadlineNanos()), clock: c.cfg.clock,
 		Shared: l.GetMode() == raftlockv1.Mode_MODE_SHARED, Permit: permitOf(l.GetMode(), l.GetPermit())}
-	// A deadline more than a TTL ahead means that the agent reads a different clock (a time
-	// namespace). Then, and without a host clock, compute the deadline from the request's send time.
-	if share := holderShare(p.TTL); p.Deadline > c.cfg.clock()+share || c.cfg.noClock != nil && p.Deadline != 0 {
+	// The agent counts the TTL from a moment between the request and its answer. Any other deadline means
+	// that it reads a different clock (a time namespace). Then, and without a host clock, count from the request.
+	share := holderShare(p.TTL)
+	if from := p.Deadline - share; p.Deadline != 0 && (from < asked || from > c.cfg.clock() || c.cfg.noClock != nil) {
 		p.Deadline = asked + share
 	}
 	if at := l.GetExpiresUnixNanos(); at != 0 {

@@ -34,7 +34,7 @@ type clerk struct {
 
 var errMute = errors.New("no answer")
 
-var plainHeld = &raftlockv1.PlainLock{Lock: "a", Owner: "me", Token: 7, TtlNanos: 30e9, DeadlineNanos: 69e9, ExpiresUnixNanos: 1e9}
+var plainHeld = &raftlockv1.PlainLock{Lock: "a", Owner: "me", Token: 7, TtlNanos: 30e9, DeadlineNanos: 69.4e9, ExpiresUnixNanos: 1e9}
 
 func (c *clerk) answer() error {
 	err := c.answers[0]
@@ -105,11 +105,11 @@ func TestPlainRequests(t *testing.T) {
 	got, err := c.Acquire(soon(t), PlainAcquire{Lock: "a", Owner: "me", TTL: time.Minute, Wait: time.Second, Priority: 3,
 		Metadata: map[string]string{"job": "7"}, RequestID: "r1"})
 	if err != nil || got.Name != "a" || got.Owner != "me" || got.Token != 7 || got.TTL != 30*time.Second ||
-		got.Deadline != 69*time.Second || !got.Expires.Equal(time.Unix(1, 0)) || !got.Valid() {
+		got.Deadline != 69400*time.Millisecond || !got.Expires.Equal(time.Unix(1, 0)) || !got.Valid() {
 		t.Errorf("%+v, %v", got, err)
 	}
 	text, err := json.Marshal(got)
-	want := `{"name":"a","owner":"me","token":7,"deadline_nanos":69000000000,"expires_at":"1970-01-01T00:00:01Z","ttl":"30s"}`
+	want := `{"name":"a","owner":"me","token":7,"deadline_nanos":69400000000,"expires_at":"1970-01-01T00:00:01Z","ttl":"30s"}`
 	if err != nil || string(text) != want {
 		t.Errorf("%s, %v; want %s", text, err, want)
 	}
@@ -132,17 +132,19 @@ func TestPlainRequests(t *testing.T) {
 	}
 }
 
-// A process in a time namespace reads another clock than its agent. It must not rely on a lock
-// for longer than its TTL.
+// A process in a time namespace reads another clock than its agent. It can rely on a lock
+// for its TTL, and no longer.
 func TestPlainLockOfAnotherClock(t *testing.T) {
-	_, c := attend(t, nil, nil)
-	c.cfg.clock = func() time.Duration { return 10 * time.Second } // 30 s behind that of the agent
-	want := 10*time.Second + holderShare(30*time.Second)
-	if got, err := c.Acquire(soon(t), PlainAcquire{Lock: "a", Owner: "me"}); err != nil || got.Deadline != want {
-		t.Errorf("acquired: %v, %v", got.Deadline, err)
-	}
-	if got, err := c.Renew(soon(t), PlainRenew{Lock: "a", Owner: "me"}); err != nil || got.Deadline != want {
-		t.Errorf("renewed: %v, %v", got.Deadline, err)
+	for _, now := range []time.Duration{10 * time.Second, 39 * time.Second, 41 * time.Second, time.Hour} { // the agent reads 40 s
+		_, c := attend(t, nil, nil)
+		c.cfg.clock = func() time.Duration { return now }
+		want := now + holderShare(30*time.Second)
+		if got, err := c.Acquire(soon(t), PlainAcquire{Lock: "a", Owner: "me"}); err != nil || got.Deadline != want {
+			t.Errorf("acquired at %v: %v, %v", now, got.Deadline, err)
+		}
+		if got, err := c.Renew(soon(t), PlainRenew{Lock: "a", Owner: "me"}); err != nil || got.Deadline != want {
+			t.Errorf("renewed at %v: %v, %v", now, got.Deadline, err)
+		}
 	}
 }
 

@@ -37,6 +37,11 @@ func acquireOrWait(ctx context.Context, c *raftlock.Client, req raftlock.PlainAc
 		case repeated && errors.Is(err, context.DeadlineExceeded):
 			return l, exit(exitcode.NotAcquired, fmt.Errorf("%w; the wait was interrupted, and %q may hold the lock: repeat the command, or run raftlock release", err, req.Owner))
 		case err == nil:
+			// If the agent reads another clock, the deadline counts from the start of the wait. A renewal shows
+			// whether the lock is still held.
+			if renewed, err := c.Renew(ctx, raftlock.PlainRenew{Lock: l.Name, Owner: l.Owner, Token: l.Token}); err == nil && renewed.Valid() {
+				return renewed, nil
+			}
 			err = exit(exitcode.NotAcquired, fmt.Errorf("acquire %q: the lock was granted, but expired while this process was paused; try again", req.Lock))
 		case !isRetryable(err, repeated):
 			return l, err
