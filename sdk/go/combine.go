@@ -105,7 +105,7 @@ func (b *combiner) complete(r *combined) {
 func (b *combiner) send(r *combined) {
 	defer close(r.done)
 	shared := &b.client.shared
-	agent, _, err := shared.open(b.client.cfg.socket)
+	agent, _, err := shared.open(b.client.cfg.socketNow)
 	if err != nil {
 		return
 	}

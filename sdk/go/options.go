@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -36,8 +37,10 @@ const (
 
 type config struct {
 	socket string
-	dialer func(context.Context) (Stream, error)
-	clock  func() time.Duration
+	// fallbacks are the default paths that are tried while socket does not exist.
+	fallbacks []string
+	dialer    func(context.Context) (Stream, error)
+	clock     func() time.Duration
 	// noClock says why this system has no clock to share with an agent, or is nil.
 	noClock error
 	ttl     time.Duration
@@ -84,16 +87,24 @@ func SocketPath(address string) string {
 // returns the first path.
 func firstExisting(places ...string) string {
 	for _, place := range places {
-		if _, err := os.Stat(place); err == nil {
+		if exists(place) {
 			return place
 		}
 	}
 	return places[0]
 }
 
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
 // WithSocket sets the path of the agent's socket, or its address
-// (unix:///run/raftlock.sock). Default: Socket().
-func WithSocket(path string) Option { return func(c *config) { c.socket = SocketPath(path) } }
+// (unix:///run/raftlock.sock). Default: Socket(). Without RAFTLOCK_SOCKET, the client also finds
+// an agent that starts later on the other default path.
+func WithSocket(path string) Option {
+	return func(c *config) { c.socket, c.fallbacks = SocketPath(path), nil }
+}
 
 // WithDialer replaces the socket: the streams of sessions and members are made by dial.
 // The context given to dial lives as long as the session, and the stream may depend on
@@ -146,14 +157,34 @@ var noLog = slog.New(slog.DiscardHandler)
 func WithLogger(log *slog.Logger) Option { return func(c *config) { c.log = log } }
 
 func defaults() config {
-	return config{
-		socket: Socket(),
+	c := config{
 		ttl:    DefaultTTL,
 		grace:  DefaultGrace,
 		getpid: os.Getpid,
 
 		listPart: listPartMax,
 	}
+	if os.Getenv("RAFTLOCK_SOCKET") != "" {
+		c.socket = Socket()
+	} else {
+		c.searchIn(usualSockets())
+	}
+	return c
+}
+
+// searchIn makes each dial choose among these paths. A second socket that exists already is left out: it
+// belongs to another agent, to which a restart of the first must not move the client.
+func (c *config) searchIn(places []string) {
+	c.fallbacks = slices.DeleteFunc(slices.Clone(places), exists)
+	c.socket = firstExisting(places...)
+}
+
+// socketNow returns the path to dial.
+func (c *config) socketNow() string {
+	if len(c.fallbacks) == 0 {
+		return c.socket
+	}
+	return firstExisting(append([]string{c.socket}, c.fallbacks...)...)
 }
 
 func (c config) apply(opts []Option) (config, error) {
@@ -207,7 +238,7 @@ func (c *config) where() string {
 	if c.dialer != nil {
 		return "the agent"
 	}
-	return fmt.Sprintf("the agent at %s", c.socket)
+	return fmt.Sprintf("the agent at %s", c.socketNow())
 }
 
 // dial opens a stream to the agent.
@@ -215,5 +246,5 @@ func (c *config) dial(ctx context.Context) (Stream, error) {
 	if c.dialer != nil {
 		return c.dialer(ctx)
 	}
-	return dialSocket(ctx, c.socket)
+	return dialSocket(ctx, c.socketNow())
 }

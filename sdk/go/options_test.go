@@ -1,9 +1,11 @@
 package raftlock
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 )
 
 func TestSocketIsLookedFor(t *testing.T) {
@@ -28,5 +30,44 @@ func TestSocketIsLookedFor(t *testing.T) {
 		if got := firstExisting(host, pod); got != c.want {
 			t.Errorf("%s: %s, not %s", c.name, got, c.want)
 		}
+	}
+}
+
+func TestAgentThatStartsLaterIsFound(t *testing.T) {
+	host, pod := socketPath(t), socketPath(t)
+	c, err := NewClient(func(c *config) { c.searchIn([]string{host, pod}) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	request := PlainAcquire{Lock: "a", Owner: "me"}
+	early, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer cancel()
+	if _, err := c.Acquire(early, request); err == nil {
+		t.Fatal("a lock was granted without an agent")
+	}
+	serveAgent(t, pod, &clerk{answers: []error{nil}})
+	if _, err := c.Acquire(soon(t), request); err != nil {
+		t.Errorf("a request without a session: %v", err)
+	}
+	stream, err := c.cfg.dial(soon(t))
+	if err != nil {
+		t.Fatalf("a session's stream: %v", err)
+	}
+	_ = stream.Close()
+}
+
+func TestClientDoesNotMoveToAnotherAgent(t *testing.T) {
+	host, pod := socketPath(t), socketPath(t)
+	var named, beside config
+	named.searchIn([]string{host, pod})
+	WithSocket(host)(&named)
+	stop := serveAgent(t, host, &clerk{})
+	serveAgent(t, pod, &clerk{})
+	beside.searchIn([]string{host, pod})
+	stop()
+	_ = os.Remove(host) // unless the listener has
+	if named.socketNow() != host || beside.socketNow() != host {
+		t.Errorf("with a named socket: %s; beside a second agent: %s; want %s", named.socketNow(), beside.socketNow(), host)
 	}
 }

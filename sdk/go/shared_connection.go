@@ -60,7 +60,7 @@ type sharedConnection struct {
 
 // open returns the connection, and a context that ends if this user may not open the
 // socket. The first call makes the connection.
-func (r *sharedConnection) open(path string) (raftlockv1.RaftLockClient, context.Context, error) {
+func (r *sharedConnection) open(path func() string) (raftlockv1.RaftLockClient, context.Context, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
@@ -70,7 +70,8 @@ func (r *sharedConnection) open(path string) (raftlockv1.RaftLockClient, context
 		r.permitted, r.deny = context.WithCancelCause(context.Background())
 	}
 	if r.conn == nil {
-		conn, err := newConn(r.storeDialError(dialUnix(path)), grpc.WithConnectParams(grpc.ConnectParams{
+		dial := func(ctx context.Context, addr string) (net.Conn, error) { return dialUnix(path())(ctx, addr) }
+		conn, err := newConn(r.storeDialError(dial), grpc.WithConnectParams(grpc.ConnectParams{
 			// Sessions use the same backoff. It is short, so that callers reconnect soon after an
 			// agent's restart.
 			Backoff:           backoff.Config{BaseDelay: redialMin, Multiplier: 2, Jitter: 0.2, MaxDelay: redialMax},
@@ -174,7 +175,7 @@ func (c *Client) untilAnswered(ctx context.Context, repeat repetition, send func
 	if c.cfg.dialer != nil {
 		return invalid("this call needs a socket, and cannot be used with WithDialer")
 	}
-	agent, permitted, err := c.shared.open(c.cfg.socket)
+	agent, permitted, err := c.shared.open(c.cfg.socketNow)
 	if err == nil {
 		var deny context.CancelCauseFunc
 		ctx, deny = context.WithCancelCause(ctx)

@@ -143,7 +143,7 @@ func (a *acquisition) await(ctx context.Context, c *raftlock.Client, stderr io.W
 	if a.req.Wait > 0 && !a.quiet {
 		log := console.OpenLog(stderr)
 		defer log.Close()
-		w := runner.Waiting{Client: c, Socket: a.socket, Lock: a.req.Lock, Log: log}
+		w := runner.Waiting{Client: c, Socket: func() string { return a.socket }, Lock: a.req.Lock, Log: log}
 		notice.Go(func() { w.Report(waiting) })
 	}
 	l, err := acquireOrWait(ctx, c, a.req)

@@ -8,10 +8,12 @@ import (
 	"io"
 	"io/fs"
 	"net"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
@@ -37,6 +39,8 @@ type global struct {
 	socket  string
 	json    bool
 	timeout time.Duration
+
+	socketFlag *pflag.Flag
 }
 
 func newRoot() *cobra.Command {
@@ -55,6 +59,7 @@ func newRoot() *cobra.Command {
 	}
 	g.socket = raftlock.Socket()
 	root.PersistentFlags().Var((*socketPath)(&g.socket), "socket", "the agent's socket; also RAFTLOCK_SOCKET")
+	g.socketFlag = root.PersistentFlags().Lookup("socket")
 	root.SetHelpTemplate(helpTemplate)
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetHelpCommand(newHelp())
@@ -186,6 +191,12 @@ const (
 	readConnectTimeout = time.Second
 )
 
+// findsSocket reports whether the default socket has yet to be found, because no agent has created one.
+func (g *global) findsSocket() bool {
+	_, err := os.Stat(g.socket)
+	return err != nil && !g.socketFlag.Changed
+}
+
 // reach waits until an agent listens on the socket. It has its own timeout, so that a missing agent is
 // reported without waiting for the whole request.
 func (g *global) reach(ctx context.Context, timeout time.Duration) error {
@@ -195,6 +206,9 @@ func (g *global) reach(ctx context.Context, timeout time.Duration) error {
 	defer pause.Stop()
 	var obstacle error
 	for {
+		if g.findsSocket() {
+			g.socket = raftlock.Socket()
+		}
 		met, denied := g.checkAgent(ctx)
 		if met == nil || denied != nil {
 			return denied

@@ -46,6 +46,7 @@ func newRun(g *global, warden []string) *cobra.Command {
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg.Socket, cfg.Lock, cfg.Command = g.socket, args[0], args[1:]
+			cfg.FindSocket = g.findsSocket()
 			if cfg.Command[0] == "--" {
 				cfg.Command = cfg.Command[1:]
 			}

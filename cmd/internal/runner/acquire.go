@@ -21,7 +21,7 @@ import (
 
 // open makes the run's client and log. Call close if it succeeds.
 func (r *run) open() (err error) {
-	r.client, err = raftlock.NewClient(raftlock.WithSocket(r.cfg.Socket), raftlock.WithTTL(r.cfg.TTL))
+	r.client, err = r.cfg.newClient()
 	if err != nil {
 		return err
 	}
@@ -174,7 +174,7 @@ func (r *run) explainRefusal(err error) (int, error) {
 		}
 		return exitcode.Usage, err
 	case errors.Is(err, errNoAgent):
-		code, next = exitcode.NoAgent, console.NoAgentHint(r.cfg.Socket)
+		code, next = exitcode.NoAgent, console.NoAgentHint(r.cfg.socket())
 	case errors.Is(err, errSilentAgent):
 		code, next = exitcode.NoAgent, "the agent hangs or cannot start: look at its log (journalctl -u raftlock)"
 	case errors.Is(err, fs.ErrPermission):

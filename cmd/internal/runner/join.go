@@ -38,7 +38,7 @@ func join(ctx context.Context, cfg *Config, encoded string) order {
 	if err != nil {
 		return failed(err)
 	}
-	client, err := raftlock.NewClient(raftlock.WithSocket(cfg.Socket), raftlock.WithTTL(cfg.TTL))
+	client, err := cfg.newClient()
 	if err != nil {
 		return failed(err)
 	}

@@ -40,14 +40,15 @@ const (
 
 // Waiting reports why a wait for a lock has not ended yet.
 type Waiting struct {
-	Client       *raftlock.Client
-	Socket, Lock string
-	Terms        Terms
-	Log          *console.Log
+	Client *raftlock.Client
+	Socket func() string // the path that Client dials now
+	Lock   string
+	Terms  Terms
+	Log    *console.Log
 }
 
 func (r *run) waiting() Waiting {
-	return Waiting{Client: r.client, Socket: r.cfg.Socket, Lock: r.cfg.Lock, Terms: r.cfg.Terms, Log: r.log}
+	return Waiting{Client: r.client, Socket: r.cfg.socket, Lock: r.cfg.Lock, Terms: r.cfg.Terms, Log: r.log}
 }
 
 // Report prints the lock's holder and any agent or cluster problem until ctx ends. The caller must
@@ -118,9 +119,9 @@ func (w Waiting) watchObstacle(ctx context.Context) {
 func (w Waiting) obstacle(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, obstacleTimeout)
 	defer cancel()
-	nobody := "no agent answers on " + w.Socket
+	nobody := "no agent answers on " + w.Socket()
 	// Dial first to detect a missing agent at once. The SDK client would retry until the timeout.
-	conn, err := new(net.Dialer).DialContext(ctx, "unix", w.Socket)
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", w.Socket())
 	if err != nil {
 		return nobody
 	}
@@ -182,7 +183,7 @@ func (r *run) overdue(err error) error {
 	case errors.Is(err, raftlock.ErrHeld) && (looking != nil || !info.Held): // only the first try saw the lock held
 		return heldError(fmt.Sprintf("still held after %v; the command was not started", r.cfg.Wait))
 	case looking != nil && errors.Is(looking, context.DeadlineExceeded):
-		return fmt.Errorf("%s: no agent answers on %s%s", text, r.cfg.Socket, next)
+		return fmt.Errorf("%s: no agent answers on %s%s", text, r.cfg.socket(), next)
 	case looking == nil && !r.cfg.Try && console.KeptText(info) != "":
 		return heldError(fmt.Sprintf("%s: the lock is %s; the command was not started", text, console.KeptText(info)))
 	case looking == nil && !r.cfg.Try && BlockedText(info, r.cfg.Terms) != "":

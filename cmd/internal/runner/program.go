@@ -85,7 +85,7 @@ func (c *Config) environ(lock *raftlock.Lock, token uint64) []string {
 	if permit := lock.Permit(); permit >= 0 {
 		env = append(env, permitVariable+"="+strconv.Itoa(permit))
 	}
-	return append(env, "RAFTLOCK_TOKEN="+strconv.FormatUint(token, 10), "RAFTLOCK_LOCK="+c.Lock, "RAFTLOCK_SOCKET="+absolute(c.Socket),
+	return append(env, "RAFTLOCK_TOKEN="+strconv.FormatUint(token, 10), "RAFTLOCK_LOCK="+c.Lock, "RAFTLOCK_SOCKET="+absolute(c.socket()),
 		runsVariable+"="+withRun(variable(os.Environ(), runsVariable), token))
 }
 

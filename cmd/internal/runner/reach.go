@@ -40,7 +40,7 @@ func (r *run) reach(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, max(timeout, r.cfg.Answer)) // an open socket always gets time to answer
 	defer cancel()
 	for {
-		err := greet(ctx, r.cfg.Socket)
+		err := greet(ctx, r.cfg.socket())
 		if err == nil || errors.Is(err, fs.ErrPermission) {
 			return err
 		}

@@ -35,7 +35,9 @@ const (
 type Config struct {
 	// Socket is the path of the agent's socket. The command finds it in RAFTLOCK_SOCKET.
 	Socket string
-	Lock   string
+	// FindSocket replaces Socket with the default path on which an agent appears.
+	FindSocket bool
+	Lock       string
 	// Command is a program, which is looked up in PATH, and its arguments.
 	Command []string
 	TTL     time.Duration
