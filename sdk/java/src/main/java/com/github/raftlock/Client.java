@@ -25,7 +25,8 @@ public final class Client implements AutoCloseable {
   // A class whose initializer meets a full heap stays broken, so these do not wait for a lock call.
   static {
     try {
-      for (Class<?> type : List.of(Request.class, Dispatcher.class, FutureTask.class, Span.class)) {
+      for (Class<?> type :
+          List.of(Request.class, Dispatcher.class, Warnings.class, FutureTask.class, Span.class)) {
         MethodHandles.lookup().ensureInitialized(type);
       }
     } catch (IllegalAccessException e) {
@@ -156,6 +157,7 @@ public final class Client implements AutoCloseable {
       if (talking != null) {
         talking.join(Session.PATIENCE_MS);
       }
+      Warnings.flush();
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }

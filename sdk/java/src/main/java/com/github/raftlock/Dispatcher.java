@@ -13,7 +13,7 @@ import java.util.concurrent.TimeoutException;
 /**
  * Runs the application's code, which may block, outside the session's thread. A few threads serve
  * any number of tasks; only a task that blocks keeps a thread to itself. Each kind of task has its
- * own queue, so that slow callbacks or a slow logger do not delay the interrupt of work.
+ * own queue, so that slow callbacks do not delay the interrupt of work.
  *
  * <p>The client uses neither the common pool nor the timeouts of CompletableFuture, because the
  * application can block their threads.
@@ -22,7 +22,7 @@ enum Dispatcher {
   CALLBACKS,
   /** An interrupt can close a channel, and wait for that. */
   INTERRUPTS,
-  WARNINGS;
+  TIMERS;
 
   private static final int THREADS = 8;
   private static final long BLOCKED_MS = 100;

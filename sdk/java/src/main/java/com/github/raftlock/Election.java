@@ -135,7 +135,7 @@ final class Election<E extends Exception> {
         String text =
             "lock \"{0}\": the work returns at once, which ends each term. What it has started runs"
                 + " without the lock: return only after an interrupt";
-        Session.LOG.log(Level.WARNING, text, name);
+        Warnings.add(() -> Session.LOG.log(Level.WARNING, text, name));
       }
     }
   }

@@ -2,7 +2,6 @@ package com.github.raftlock;
 
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
-import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
@@ -72,7 +71,7 @@ final class ManagedWork {
     if (!told && !returned) {
       told = true;
       Dispatcher.INTERRUPTS.run(this::interrupt);
-      Future<?> overdue = Dispatcher.WARNINGS.runAfter(OVERDUE_SECONDS, this::warnOverdue);
+      Future<?> overdue = Dispatcher.TIMERS.runAfter(OVERDUE_SECONDS, this::warnOverdue);
       // Cancelling takes a lock of the dispatcher, which the session's thread needs too.
       unwatched.thenRun(() -> Monitor.run(overdue, () -> overdue.cancel(false)));
     }
@@ -142,9 +141,9 @@ final class ManagedWork {
     try {
       Runtime.getRuntime().removeShutdownHook(new Thread());
     } catch (IllegalStateException shuttingDown) {
-      System.err.println("WARNING: " + text);
+      Warnings.add(() -> System.err.println("WARNING: " + text));
       return;
     }
-    Session.LOG.log(Level.WARNING, text);
+    Warnings.add(text);
   }
 }

@@ -1,6 +1,5 @@
 package com.github.raftlock;
 
-import java.lang.System.Logger.Level;
 import java.lang.ref.WeakReference;
 import java.util.HashMap;
 import java.util.List;
@@ -181,6 +180,6 @@ final class Request {
 
   private void warn(String what) {
     String text = this + ": " + what;
-    Dispatcher.WARNINGS.run(() -> Session.LOG.log(Level.WARNING, text));
+    Warnings.add(text);
   }
 }

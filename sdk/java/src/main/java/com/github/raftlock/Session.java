@@ -271,8 +271,7 @@ final class Session {
     }
     unsent.removeIf(lock -> lock.id != 0 || lock.unlocked);
     hangUp("the client failed with " + cause);
-    Dispatcher.WARNINGS.run(
-        () -> LOG.log(Level.WARNING, "the client failed, and connects again", cause));
+    Warnings.add(() -> LOG.log(Level.WARNING, "the client failed, and connects again", cause));
     nextScan = 0;
     failure = null;
   }

@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.time.Duration;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
@@ -59,6 +60,36 @@ class ElectionTest {
     assertTrue(terms.take().isValid());
     client.close();
     assertEquals("CLOSED", ((RaftLockException) end()).reason());
+  }
+
+  @Test
+  void blockedLoggerKeepsNoLock() throws Exception {
+    Client closing = new Client(agent.socket(), Duration.ofHours(1), Duration.ofMillis(1));
+    Semaphore working = new Semaphore(0);
+    Work<RuntimeException> deafInFourthTerm = // the three short ones before it cause a warning
+        term -> {
+          terms.add(term);
+          if (terms.size() == 4) {
+            working.release();
+            mayReturn.acquireUninterruptibly();
+          }
+        };
+    FutureTask<Void> leading =
+        new FutureTask<>(
+            () -> {
+              closing.lead("leader", deafInFourthTerm);
+              return null;
+            });
+    try (Log log = new Log()) {
+      log.block();
+      Session.daemon("test", leading).start();
+      working.acquire();
+      closing.close();
+      assertTrue(client.lock("leader").isValid());
+    } finally {
+      mayReturn.release();
+      Warnings.flush();
+    }
   }
 
   @Test

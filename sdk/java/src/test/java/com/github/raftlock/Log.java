@@ -1,6 +1,7 @@
 package com.github.raftlock;
 
 import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.logging.Handler;
 import java.util.logging.LogRecord;
@@ -11,10 +12,17 @@ import java.util.logging.SimpleFormatter;
 public final class Log extends Handler implements AutoCloseable {
   private final Logger logger = Logger.getLogger("com.github.raftlock");
   private final BlockingQueue<String> lines = new LinkedBlockingQueue<>();
+  private final CompletableFuture<Void> closed = new CompletableFuture<>();
+  private volatile boolean blocks;
 
   /** Starts to collect. */
   public Log() {
     logger.addHandler(this);
+  }
+
+  /** Makes each further line block its thread until this log is closed. */
+  public void block() {
+    blocks = true;
   }
 
   /** Waits for the next line with this text, and returns it. */
@@ -34,6 +42,9 @@ public final class Log extends Handler implements AutoCloseable {
   @Override
   public void publish(LogRecord entry) {
     lines.add(new SimpleFormatter().formatMessage(entry));
+    if (blocks) {
+      closed.join();
+    }
   }
 
   @Override
@@ -42,5 +53,6 @@ public final class Log extends Handler implements AutoCloseable {
   @Override
   public void close() {
     logger.removeHandler(this);
+    closed.complete(null);
   }
 }
