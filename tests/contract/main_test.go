@@ -88,7 +88,7 @@ func checkWaits(t *testing.T, p program, outcomes table, groups ...calls) {
 func runAll(t *testing.T, p program, tests map[string]func(*testing.T)) {
 	if r, ok := released.Compared(t); ok {
 		if p.release != r {
-			t.Skip("only the waits of Go and Python are compared with a release")
+			t.Fatalf("RAFTLOCK_COMPARE is %s, but only TestGoWaits and TestPythonWaits can run a release: choose them with -run", r.Version)
 		}
 		bin = r.Programs(t, root) // no scenario runs before t.Parallel has returned
 	}
