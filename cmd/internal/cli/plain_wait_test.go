@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/fakeagent"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/fakeagent"
 )
 
 // The caller is in a time namespace, or behind a forwarded socket.
