@@ -22,6 +22,9 @@ func (s *State) View() *View {
 	return &View{header: s.header, tables: s.tables.copy()}
 }
 
+// Peek is like View, but the view is valid only until the next Apply, which then need not copy what it changes.
+func (s *State) Peek() *View { return &View{header: s.header, tables: s.tables} }
+
 // LockInfo describes a lock that somebody holds. There is no LockInfo for a lock that
 // is free.
 type LockInfo struct {

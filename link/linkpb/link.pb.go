@@ -2786,7 +2786,7 @@ type Proposed struct {
 	// For an acquire that waits or was refused with HELD: the trace of the holder's acquire, if this
 	// leader has it.
 	Holder *Trace `protobuf:"bytes,5,opt,name=holder,proto3" json:"holder,omitempty"`
-	// The holder in that case. Set only if the proposal had a trace.
+	// The holder in that case. Leaders before 0.8.0 set it only if the proposal had a trace.
 	HeldBy *command.Holder `protobuf:"bytes,6,opt,name=held_by,json=heldBy,proto3" json:"held_by,omitempty"`
 	// For a plain acquire or release: the leader's applied index. Older leaders send 0.
 	Applied uint64 `protobuf:"varint,7,opt,name=applied,proto3" json:"applied,omitempty"`
@@ -2796,8 +2796,11 @@ type Proposed struct {
 	// Leaders before 0.8.0 send 0.
 	ReplicationNanos uint64 `protobuf:"varint,9,opt,name=replication_nanos,json=replicationNanos,proto3" json:"replication_nanos,omitempty"`
 	QueuedNanos      uint64 `protobuf:"varint,10,opt,name=queued_nanos,json=queuedNanos,proto3" json:"queued_nanos,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The process of held_by, and the first 64 bytes of "command" in its metadata, as far as a read shows them.
+	HolderPid     int32  `protobuf:"varint,11,opt,name=holder_pid,json=holderPid,proto3" json:"holder_pid,omitempty"`
+	HolderCommand string `protobuf:"bytes,12,opt,name=holder_command,json=holderCommand,proto3" json:"holder_command,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Proposed) Reset() {
@@ -2898,6 +2901,20 @@ func (x *Proposed) GetQueuedNanos() uint64 {
 		return x.QueuedNanos
 	}
 	return 0
+}
+
+func (x *Proposed) GetHolderPid() int32 {
+	if x != nil {
+		return x.HolderPid
+	}
+	return 0
+}
+
+func (x *Proposed) GetHolderCommand() string {
+	if x != nil {
+		return x.HolderCommand
+	}
+	return ""
 }
 
 // Notice reports a change to a session that its agent did not ask for. It arrives before the answer
@@ -6136,7 +6153,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x06awaits\x18\x05 \x01(\tR\x06awaits\x12\x14\n" +
 	"\x05links\x18\x06 \x01(\rR\x05links\x12\x1b\n" +
 	"\x06behind\x18\x1e \x01(\x04H\x00R\x06behind\x88\x01\x01B\t\n" +
-	"\a_behind\"\xf8\x03\n" +
+	"\a_behind\"\xbe\x04\n" +
 	"\bProposed\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12<\n" +
 	"\aoutcome\x18\x02 \x01(\x0e2\".raftlock.link.v1.Proposed.OutcomeR\aoutcome\x123\n" +
@@ -6148,7 +6165,10 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x05holds\x18\b \x01(\x04R\x05holds\x12+\n" +
 	"\x11replication_nanos\x18\t \x01(\x04R\x10replicationNanos\x12!\n" +
 	"\fqueued_nanos\x18\n" +
-	" \x01(\x04R\vqueuedNanos\"d\n" +
+	" \x01(\x04R\vqueuedNanos\x12\x1d\n" +
+	"\n" +
+	"holder_pid\x18\v \x01(\x05R\tholderPid\x12%\n" +
+	"\x0eholder_command\x18\f \x01(\tR\rholderCommand\"d\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fOUTCOME_APPLIED\x10\x01\x12\x16\n" +

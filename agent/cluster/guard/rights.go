@@ -136,6 +136,9 @@ func (s *Sidecar) checkQuery(q *linkpb.Query) *command.Result {
 
 // hide removes the names of foreign locks, and the ids and commands of foreign processes, from an outgoing frame.
 func (s *Sidecar) hide(f *link.Down) {
+	if p := f.GetProposed(); p.GetHolderPid() != 0 && fsm.TenantOf(p.HeldBy.GetOwner()) != s.tenant.Name {
+		p.HolderPid = 0
+	}
 	for _, lock := range f.GetQuery().GetLocks() {
 		for _, h := range lock.HeldBy {
 			if !s.tenant.Has(h.WaitsFor) {

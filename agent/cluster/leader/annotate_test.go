@@ -1,10 +1,12 @@
 package leader
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -62,6 +64,11 @@ func TestTenantSeesOnlyItsPids(t *testing.T) {
 				if w := lock.Queue[0]; w.Pid != want || (w.Command == "pay") != (want != 0) {
 					t.Errorf("%s sees the waiter %v", reader.hello.Agent, w)
 				}
+			}
+			asked := reader.post(reader.open(idOf(fmt.Sprintf("%p", reader))).acquire("both/x"))
+			answer := reader.await(func(f *link.Down) bool { return f.GetProposed().GetId() == asked }).GetProposed()
+			if answer.HeldBy == nil || answer.HolderPid != want {
+				t.Errorf("%s is answered %v, want the pid %d", reader.hello.Agent, answer, want)
 			}
 		}
 	})

@@ -193,10 +193,10 @@ var errReplaced = errors.New("the agent has replaced this link with a newer one"
 // proposer's goroutine.
 func (d *downlink) answer(id uint64, c *command.Command, r *command.Result, err error, t *traced, took time.Duration) {
 	l := d.leader
-	var holder *command.Holder
+	f := &linkpb.Proposed{Id: id, Outcome: linkpb.Proposed_OUTCOME_APPLIED, Result: r}
 	var resumed fsm.SessionInfo
 	if err == nil {
-		holder = l.waitsFor(c, r, t)
+		l.nameHolder(c, f, t)
 		if c.GetResume() != nil && r.Code == command.Code_CODE_OK {
 			l.replica.Inspect(func(s *fsm.State) { resumed, _ = s.Session(fsm.ID(c.Session)) })
 		}
@@ -207,14 +207,14 @@ func (d *downlink) answer(id uint64, c *command.Command, r *command.Result, err 
 		d.Send(proposedFrame(&linkpb.Proposed{Id: id, Outcome: linkpb.Proposed_OUTCOME_UNKNOWN}))
 		return
 	}
-	f := &linkpb.Proposed{Id: id, Outcome: linkpb.Proposed_OUTCOME_APPLIED, Result: r, Holds: uint64(resumed.Holds)}
+	f.Holds = uint64(resumed.Holds)
 	if command.AcquireOf(c) != nil || command.PlainAcquireOf(c) != nil {
 		replication := min(took, l.leadership.ReplicationTime())
 		f.ReplicationNanos, f.QueuedNanos = uint64(replication), uint64(took-replication)
 	}
 	l.traces.remember(c, r, t)
-	if holder != nil {
-		f.HeldBy, f.Holder = holder, l.traces.of(lockOf(c), holder.Token)
+	if f.HeldBy != nil && t != nil {
+		f.Holder = l.traces.of(lockOf(c), f.HeldBy.Token)
 	}
 	if l.links[d.hello.Incarnation] == d && r.Code == command.Code_CODE_OK && len(c.Session) == 16 {
 		switch {

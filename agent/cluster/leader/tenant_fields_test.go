@@ -45,7 +45,7 @@ var decisions = []struct{ why, fields string }{
 			"TenantUse: name sidecars sidecars_max memory_bytes memory_bytes_max requests_per_second_max requests refusals"},
 	{"hidden, with all that it contains", "BeatAnswer: applied membership mark awaits behind; QueryAnswer: counts"},
 	{"hidden if the lock is foreign", "LockHolder: waits_for waits_for_owner"},
-	{"hidden if the holder or waiter is foreign", "LockHolder: pid; LockWaiter: pid command"},
+	{"hidden if the holder or waiter is foreign", "Proposed: holder_pid; LockHolder: pid; LockWaiter: pid command"},
 	{"shows only how busy the cluster is", "BeatAnswer: links; Proposed: applied replication_nanos queued_nanos; QueryAnswer: index next_session; LockChanges: position missed applied; Position: index number; LockWaiter: arrival"},
 	{"about the tenant's own request or session",
 		"Down: beat proposed notice query; BeatAnswer: number; Proposed: id outcome result confirmed holds; Answered: seq result;" +
@@ -53,7 +53,7 @@ var decisions = []struct{ why, fields string }{
 			"Standing: seq state lock token position revoked gone mode permit asked by reason; Notice: session attachment standing ended moved ending stirred;" +
 			"QueryAnswer: id ok detail stale sessions tenant refusal; SessionInfo: session attachment incarnation lease_on_exit processes"},
 	{"about a lock within the prefixes",
-		"Proposed: holder held_by; Result: holder; Holder: session owner agent token mode permit; QueryAnswer: locks next changes; LockChanges: changes;" +
+		"Proposed: holder held_by holder_command; Result: holder; Holder: session owner agent token mode permit; QueryAnswer: locks next changes; LockChanges: changes;" +
 			"LockChange: position what lock holder gone ended; LockHolder: holder process lease_left_nanos held_nanos held_at_least_nanos identity;" +
 			"LockInfo: lock holder revoked waiters metadata ttl_nanos lease_left_nanos identity holders kept_nanos held_by queue;" +
 			"LockWaiter: waiter priority expected_wait_nanos identity waited_nanos"},

@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"bytes"
 	"context"
 	"errors"
 
@@ -72,32 +71,4 @@ func waits(r *command.Result) bool {
 
 func holds(r *command.Result) bool {
 	return len(r.Standings) == 1 && r.Standings[0].State == command.Standing_STATE_HELD
-}
-
-// waitsFor returns the holder that blocks a traced acquire, or nil. It reads the state machine, so
-// the caller must not hold Leader.mu.
-func (l *Leader) waitsFor(c *command.Command, r *command.Result, t *traced) *command.Holder {
-	if t == nil {
-		return nil
-	}
-	lock, session, seq := acquireOf(c)
-	switch {
-	case lock == "":
-		return nil
-	case r.Holder != nil:
-		return r.Holder
-	case !waits(r):
-		return nil
-	}
-	info, ok := l.replica.StaleView().Get(lock)
-	if !ok || info.Holder == nil {
-		return nil
-	}
-	// The lock may have been passed on within the same log entry, so this request
-	// itself may be the holder by now.
-	own := bytes.Equal(info.Holder.Session, session[:]) && info.Seq == seq
-	if own || info.Plain && info.Holder.Owner == command.PlainAcquireOf(c).GetOwner() {
-		return nil
-	}
-	return info.Holder
 }

@@ -147,7 +147,7 @@ func addPeople(l *linkpb.LockInfo, view *fsm.View, limit int) {
 	}
 	for _, w := range view.Queue(l.Lock, limit) {
 		l.Queue = append(l.Queue, &linkpb.LockWaiter{
-			Waiter: w.By, Priority: w.Priority, Identity: view.User(w.By), Arrival: w.Arrival, Pid: waiterPID(w, view), Command: waiterCommand(w),
+			Waiter: w.By, Priority: w.Priority, Identity: view.User(w.By), Arrival: w.Arrival, Pid: waiterPID(w, view), Command: shortCommand(w.Metadata("command")),
 		})
 	}
 }
@@ -170,9 +170,25 @@ func waiterPID(w fsm.Wait, view *fsm.View) int32 {
 // commandBytesMax limits a waiter's command, so that a long queue fits into an answer.
 const commandBytesMax = 64
 
-func waiterCommand(w fsm.Wait) string {
-	name := w.Metadata("command")
+func shortCommand(name string) string {
 	return strings.ToValidUTF8(name[:min(len(name), commandBytesMax)], "")
+}
+
+// ProcessOf returns the process id and the command that a read shows for a lock's holder. It is cheap enough for
+// each acquire, so it omits the id if it would have to search many waits of the holder's session.
+func ProcessOf(info fsm.LockInfo, view *fsm.View) (pid int32, name string) {
+	const waitsMax = 64
+	for _, p := range info.Metadata {
+		if p.Key == "command" {
+			name = shortCommand(p.Value)
+		}
+	}
+	if id := info.Holder.GetSession(); len(id) == len(fsm.ID{}) {
+		if s, _ := view.Session(fsm.ID(id)); s.Waits <= waitsMax {
+			pid = pidOf(id, view)
+		}
+	}
+	return pid, name
 }
 
 // pidOf returns the id of the process that opened a session or, if that one has exited, of the oldest
