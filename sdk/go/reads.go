@@ -291,6 +291,8 @@ type Status struct {
 	Sessions uint64 `json:"sessions"`
 	Holds    uint64 `json:"holds"`
 	Waits    uint64 `json:"waits"`
+	// Backlog counts the acquires that wait in this agent, because the leader is busy.
+	Backlog uint64 `json:"backlog,omitempty"`
 	// Nodes lists all agents that this agent can see, itself included, by name.
 	Nodes []Node `json:"nodes"`
 	// Behind is how many log entries this voter still lacks while it catches up. It is 0
@@ -608,7 +610,7 @@ func newStatus(r *raftlockv1.StatusResponse) Status {
 		Agent: r.GetAgent(), Version: r.GetVersion(), ServerID: r.GetServerId(), ClusterID: r.GetClusterId(),
 		Doing: r.GetDoing(), Reach: enumName(r.GetReach(), "REASON_"), LeaderID: r.GetLeaderId(),
 		LeaderName: r.GetLeaderName(), Term: r.GetTerm(), QuorumSize: r.GetQuorumSize(), HasQuorum: r.GetHasQuorum(),
-		Sessions: r.GetSessions(), Holds: r.GetHolds(), Waits: r.GetWaits(), Nodes: []Node{}, Behind: r.GetBehind(),
+		Sessions: r.GetSessions(), Holds: r.GetHolds(), Waits: r.GetWaits(), Backlog: r.GetBacklog(), Nodes: []Node{}, Behind: r.GetBehind(),
 		Draining: r.GetDraining(), Outlook: append([]string{}, r.GetOutlook()...), VotersWanted: r.GetVotersWanted(),
 		ClusterVersion: r.GetClusterVersion(), ClusterVersionPossible: r.GetClusterVersionPossible(),
 		Keys: []Key{}, Plaintext: r.GetPlaintext(), Starting: r.GetStarting(), KernelLimits: r.GetKernelLimits(),

@@ -34,6 +34,7 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 	out.Version, out.Doing, out.KernelLimits = s.cfg.Version, s.a.Doing(), s.cfg.KernelLimits
 	sessions, holds, waits := s.a.Sessions().Count()
 	out.Sessions, out.Holds, out.Waits = uint64(sessions), uint64(holds), uint64(waits)
+	out.Backlog = uint64(s.a.Sessions().Backlog() + s.a.Plain().Backlog())
 	if s.tenant != nil {
 		asking, cancel := context.WithTimeout(ctx, quorumTimeout)
 		defer cancel()

@@ -1243,7 +1243,9 @@ type StatusResponse struct {
 	CriticalMachines []string `protobuf:"bytes,63,rep,name=critical_machines,json=criticalMachines,proto3" json:"critical_machines,omitempty"`
 	// Risks in the layout or the settings, with their cures. They last until the operator acts, so
 	// they are not in the outlook, where scripts wait for pending changes to end.
-	Warnings      []string `protobuf:"bytes,64,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,64,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// How many acquires wait in this agent, because the leader is busy. They are not among the waits.
+	Backlog       uint64 `protobuf:"varint,65,opt,name=backlog,proto3" json:"backlog,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1514,6 +1516,13 @@ func (x *StatusResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *StatusResponse) GetBacklog() uint64 {
+	if x != nil {
+		return x.Backlog
+	}
+	return 0
 }
 
 // Tenant says how much of its quotas a tenant uses, as the leader counts.
@@ -2494,7 +2503,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\"\x0f\n" +
-	"\rStatusRequest\"\xc3\t\n" +
+	"\rStatusRequest\"\xdd\t\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x1b\n" +
@@ -2536,7 +2545,8 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\atenants\x18< \x03(\v2\x13.raftlock.v1.TenantR\atenants\x12#\n" +
 	"\rtenants_fault\x18> \x01(\tR\ftenantsFault\x12+\n" +
 	"\x11critical_machines\x18? \x03(\tR\x10criticalMachines\x12\x1a\n" +
-	"\bwarnings\x18@ \x03(\tR\bwarningsB\x12\n" +
+	"\bwarnings\x18@ \x03(\tR\bwarnings\x12\x18\n" +
+	"\abacklog\x18A \x01(\x04R\abacklogB\x12\n" +
 	"\x10_state_max_bytes\"\xf7\x02\n" +
 	"\x06Tenant\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +

@@ -199,7 +199,7 @@ func report(w io.Writer, s raftlock.Status, v summary, asJSON bool) error {
 	}
 	_, err := fmt.Fprintf(w, "healthy:  %s\nleader:   %s\nagent:    %s, %s, version %s%s\nquorum:   %s\nsessions: %d here, with %s and %s\n%s%s%s%s\n",
 		plain(v.text), leaderText(s), plain(s.Agent), cmp.Or(v.role, "unknown"), plain(cmp.Or(s.Version, "not known")), drained, quorumText(s, v),
-		s.Sessions, counted(s.Holds, "hold", "holds"), counted(s.Waits, "wait", "waits"), totalsLine(s.Totals)+tenantLines(s.Tenants), security(s), titled("kernel:", s.KernelLimits), changes(s, v))
+		s.Sessions, counted(s.Holds, "hold", "holds"), counted(s.Waits, "wait", "waits"), backlogLine(s)+totalsLine(s.Totals)+tenantLines(s.Tenants), security(s), titled("kernel:", s.KernelLimits), changes(s, v))
 	if err != nil {
 		return err
 	}
@@ -431,3 +431,10 @@ func printNodes(w io.Writer, all []raftlock.Node) error {
 }
 
 func sortedKeys(m map[string]string) []string { return slices.Sorted(maps.Keys(m)) }
+
+func backlogLine(s raftlock.Status) string {
+	if s.Backlog == 0 {
+		return ""
+	}
+	return fmt.Sprintf("backlog:  %s in this agent, because the leader is busy\n", counted(s.Backlog, "acquire waits", "acquires wait"))
+}
