@@ -35,11 +35,11 @@ func (d *Daemon) openHost() (h hostParts, err error) {
 	h.services = service.Config{
 		Clock: d.kernel.clock, Wall: time.Now, Rand: rand.Reader, Metrics: d.opt.Telemetry.Instruments(),
 		Peer: d.kernel.peer, Identity: identity, Departure: uds.Departure, Limiter: h.limiter, Memory: requestMemory{},
-		Concurrent: d.opt.limits().Concurrent, Connection: uds.Connection,
+		Concurrent: d.opt.limits().Concurrent, Connection: uds.Connection, Caller: caller,
 		LocalLists: limit.NewTurns(), LeaderLists: limit.NewTurns(), Version: d.opt.Version, Log: d.log, KernelLimits: d.kernel.Limits(),
 	}
 	if d.opt.Audit != nil {
-		h.services.Audit, h.services.Caller = d.opt.Audit.Record, caller
+		h.services.Audit = d.opt.Audit.Record
 	}
 	if d.opt.PolicyFile != "" {
 		if d.rules, err = openRules(d.opt, d.kernel.clock); err != nil {

@@ -56,7 +56,7 @@ func New(cfg Config) *Half {
 	h.sessions = session.New(s)
 	h.plain = plain.New(plain.Config{
 		Incarnation: s.Incarnation, Clock: s.Clock, Log: s.Log, Tracer: s.Tracer, Metrics: s.Metrics, Audit: s.Audit,
-		Reach: h.Reach, Caller: cfg.Caller,
+		Reach: h.Reach, Caller: cfg.Caller, Explain: h.sessions.Explain(),
 	})
 	h.watching = watch.NewHub(h.plain.Query)
 	return h
@@ -110,6 +110,7 @@ func (h *Half) Run(ctx context.Context) {
 	close(h.stopped)
 	h.sessions.Close()
 	h.plain.Close()
+	h.sessions.Explain().Flush()
 	h.watching.Close()
 }
 

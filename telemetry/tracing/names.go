@@ -26,7 +26,7 @@ const (
 	Backlog = "backlog"
 	// Renew is the time for which a grant is held back, until its lease has been renewed.
 	Renew = "renew"
-	// NoAgent is the time in which an SDK has no connection to its agent.
+	// NoAgent is the time in which an SDK has no connection to its agent, or the agent is paused.
 	NoAgent = "no agent"
 	// OpenSession is the time in which an SDK waits for its session to be opened or resumed.
 	OpenSession = "open session"
@@ -70,6 +70,9 @@ const (
 	HolderToken = attribute.Key(key.SpanHolder + ".token")
 	HolderAgent = attribute.Key(key.SpanHolder + ".agent")
 	HolderOwner = attribute.Key(key.SpanHolder + ".owner")
+	// HolderPID and HolderCommand are absent unless a read would show them.
+	HolderPID     = attribute.Key(key.SpanHolder + ".pid")
+	HolderCommand = attribute.Key(key.SpanHolder + ".command")
 	// Request is "acquire", "release" or "set_ttl".
 	Request = attribute.Key(key.SpanPrefix + "request")
 	// Link is an attribute of a span link that says what the link points to. Its only value is

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlock/raftlock/agent/local/explain"
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -58,7 +59,8 @@ type wait struct {
 
 	// asked and queued are times for metrics. The Client's mutex guards queued.
 	asked, queued time.Duration
-	name          *waitName // the request's id in the Raft log; nil for a try
+	name          *waitName         // the request's id in the Raft log; nil for a try
+	timeline      *explain.Timeline // the Client's mutex guards it
 }
 
 // Acquire acquires a lock for a caller without a session (design section 6). With a request id, it
@@ -86,6 +88,7 @@ func (c *Client) Acquire(ctx context.Context, want *command.PlainAcquire, terms 
 	}
 	spans := c.spansBelow(ctx)
 	nameLock(spans, want)
+	w.timeline = c.beginTimeline(ctx, spans, w.asked)
 	r, err := c.acquire(ctx, inQueue, w, spans)
 	c.measureAcquire(ctx, w, r, err)
 	endSpans(spans, r.Result, err)
@@ -110,7 +113,7 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 	}
 	for ; ; isNew = false {
 		ask := c.nextRequest(inQueue, w)
-		r, err := c.propose(spans.WaitContext(current()), &call{cmd: w.command(ask), isNew: isNew})
+		r, err := c.propose(spans.WaitContext(current()), &call{cmd: w.command(ask), isNew: isNew, timeline: w.timeline})
 		if err == nil && r.Code == command.Code_CODE_RATE_LIMITED && (w.queues || w.granted) {
 			err = ErrQueueFull // the wait keeps its place
 		}
@@ -199,6 +202,11 @@ func (c *Client) prepareRepeat(w *wait) {
 	if w.name != nil {
 		w.name.sent = true
 	}
+	cause := explain.Commit
+	if w.queues && !w.granted {
+		cause = explain.Wait
+	}
+	w.timeline.Enter(cause, c.cfg.Clock())
 	c.nameWait(w)
 }
 

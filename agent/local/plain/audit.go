@@ -8,9 +8,9 @@ import (
 	"github.com/raftlock/raftlock/fsm"
 )
 
-// caller returns the process that made a request, if auditing is on.
+// caller returns the process that made a request.
 func (c *Client) caller(ctx context.Context) audit.Caller {
-	if c.cfg.Audit == nil || c.cfg.Caller == nil {
+	if c.cfg.Caller == nil {
 		return audit.Caller{}
 	}
 	return c.cfg.Caller(ctx)
@@ -23,7 +23,7 @@ func (c *Client) record(ctx context.Context, event, lock, owner string, token ui
 	}
 }
 
-// noteRevoked flags a hold as revoked, for the audit event when it ends.
+// noteRevoked flags a hold as revoked, for the logs when it ends.
 func (c *Client) noteRevoked(id fsm.ID, token uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -35,6 +35,7 @@ func (c *Client) noteRevoked(id fsm.ID, token uint64) {
 
 // recordLost records that a hold has ended without a release.
 func (c *Client) recordLost(x hold, now time.Duration) {
+	c.explainEnd(x, now)
 	if c.cfg.Audit == nil {
 		return
 	}

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlock/raftlock/agent/local/explain"
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -61,7 +62,8 @@ type call struct {
 	spans    *uplink.Spans
 
 	// isNew is true for the first proposal of an acquire, which may have to wait in the backlog.
-	isNew bool
+	isNew    bool
+	timeline *explain.Timeline // of its acquire, or nil
 	// answersBefore is Client.answers when the call began.
 	answersBefore uint64
 }
@@ -224,6 +226,7 @@ func (c *Client) withdraw(x *call) (sent bool) {
 	defer c.mu.Unlock()
 	delete(c.calls, x)
 	x.delivery.Withdraw()
+	x.timeline = nil // a late answer must not extend it
 	if x.isNew {
 		c.pacer.GaveUp()
 	}

@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/raftlock/raftlock/agent/local/audit"
+	"github.com/raftlock/raftlock/agent/local/explain"
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm"
@@ -37,6 +38,8 @@ type Config struct {
 	Caller func(context.Context) audit.Caller
 	// Reach reports whether this agent reaches a leader: OK, NO_LEADER or NO_QUORUM.
 	Reach func() api.Reason
+	// Explain logs slow acquires and lost holds; nil: they are not logged.
+	Explain *explain.Recorder
 }
 
 // Client sends the requests of one agent that belong to no session.
@@ -70,6 +73,10 @@ type Client struct {
 func New(cfg Config) *Client {
 	if cfg.Metrics == nil {
 		cfg.Metrics = measure.None{}
+	}
+	if cfg.Explain == nil {
+		cfg.Explain = explain.New(slog.New(slog.DiscardHandler), 0)
+		cfg.Explain.LeaderAnswered(0)
 	}
 	c := &Client{
 		cfg:     cfg,
@@ -171,13 +178,13 @@ func (c *Client) forgetWait(w *wait) {
 	}
 }
 
-// Retry resends the requests that the leader could not accept, and reports expired holds to the
-// audit log. Call it about once a second.
+// Retry resends the requests that the leader could not accept, and reports expired holds.
+// Call it about once a second.
 func (c *Client) Retry() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.resend(uplink.Parked)
-	if now := c.cfg.Clock(); c.cfg.Audit != nil && now >= c.holds.sweptAt+time.Second {
+	if now := c.cfg.Clock(); now >= c.holds.sweptAt+time.Second {
 		c.holds.count(now)
 	}
 }

@@ -32,6 +32,7 @@ type hold struct {
 	owner    string
 	token    uint64
 	deadline time.Duration
+	ttl      time.Duration
 	granted  time.Duration // 0: granted elsewhere, or before this agent's start
 	seen     time.Duration // when it was first acquired or renewed here; put sets it
 	applied  uint64        // the leader's applied index in its last answer; 0: not known
@@ -149,6 +150,9 @@ func (c *Client) measureQueued(ctx context.Context, w *wait) {
 // measureAcquire measures the outcome of an acquire. If the owner held the lock already, it
 // counts as a renewal.
 func (c *Client) measureAcquire(ctx context.Context, w *wait, r Reply, err error) {
+	if st := r.GetStandings(); len(st) == 1 && st[0].Revoked {
+		c.noteRevoked(w.key.session, st[0].Token)
+	}
 	outcome := outcomeOf(ctx, r, err)
 	if outcome == measure.Cancelled {
 		outcome = translate.OutcomeAt(outcome, c.cfg.Reach())
@@ -156,6 +160,7 @@ func (c *Client) measureAcquire(ctx context.Context, w *wait, r Reply, err error
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.cfg.Clock()
+	c.endTimeline(ctx, w, r, outcome, now)
 	if outcome == measure.Granted && !c.noteHold(ctx, w.want, r, now) {
 		c.cfg.Metrics.Renewed(1)
 		return
@@ -197,7 +202,7 @@ func (c *Client) noteHold(ctx context.Context, want *command.PlainAcquire, r Rep
 	have = have && known.token == token
 	x := hold{
 		lock: want.Lock, owner: want.Owner, token: token, deadline: lease.HolderDeadline(r.Sent, time.Duration(r.TtlNanos)), caller: c.caller(ctx),
-		applied: r.whole.GetApplied(),
+		applied: r.whole.GetApplied(), ttl: time.Duration(r.TtlNanos),
 	}
 	isNew = !have && (!r.Renewed || r.Repeated)
 	switch {
@@ -237,7 +242,7 @@ func (c *Client) measureRenewed(ctx context.Context, renewed *command.PlainRenew
 	id := fsm.PlainID(renewed.Owner, renewed.Lock)
 	x := hold{
 		lock: renewed.Lock, owner: renewed.Owner, token: r.Standings[0].Token, deadline: lease.HolderDeadline(r.Sent, time.Duration(r.TtlNanos)), caller: c.caller(ctx),
-		applied: r.whole.GetApplied(),
+		applied: r.whole.GetApplied(), ttl: time.Duration(r.TtlNanos),
 	}
 	if known, ok := c.holds.held[id]; ok && known.token == x.token {
 		x.granted = known.granted

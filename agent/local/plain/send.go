@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlock/raftlock/agent/local/explain"
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -44,7 +45,9 @@ func (c *Client) resend(stages ...uplink.Stage) {
 func (c *Client) submit(x *call) {
 	if !x.isNew || c.pacer.Submit(x, &x.delivery, command.PlainAcquireOf(x.cmd).Lock, nil) {
 		c.send(x)
+		return
 	}
+	x.timeline.Enter(explain.Backlog, c.cfg.Clock())
 }
 
 // sendBacklog sends acquires while the window has room.
@@ -83,12 +86,14 @@ func (c *Client) send(x *call) {
 	}
 	if id := c.up.Propose(p, x); x.isNew {
 		c.pacer.Sent(id, now)
+		x.timeline.Enter(explain.Commit, now)
 	}
 }
 
 // proposed handles the answer to a proposal.
 func (c *Client) proposed(x *call, f *linkpb.Proposed) {
 	x.delivery.Answered()
+	x.timeline.Answered(f)
 	if x.isNew {
 		c.pacer.Answered(f, c.cfg.Clock())
 	}
@@ -96,6 +101,7 @@ func (c *Client) proposed(x *call, f *linkpb.Proposed) {
 	case linkpb.Proposed_OUTCOME_QUEUE_FULL:
 		if x.isNew && command.PlainAcquireOf(x.cmd).RequestId != "" { // it may wait, and this attempt applied nothing
 			x.delivery.NotApplied()
+			x.timeline.Enter(explain.Backlog, c.cfg.Clock())
 			x.delivery.Park(nil)
 			return
 		}

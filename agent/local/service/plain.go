@@ -60,9 +60,14 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 	if err != nil {
 		return nil, err
 	}
+	ctx = plain.WithArrival(ctx, time.Now())
 	leave, err := s.enter(ctx, demand{lock: q.Lock, places: 1, lasting: q.GetWaitNanos() > 0}, changes)
 	if err != nil {
-		s.cfg.Metrics.Acquired(s.outcomeOfEnter(ctx, err))
+		outcome := s.outcomeOfEnter(ctx, err)
+		s.cfg.Metrics.Acquired(outcome)
+		if outcome != measure.Refused {
+			s.a.Plain().ExplainMissedTurn(ctx, q.Lock, q.Owner, outcome)
+		}
 		return nil, err
 	}
 	defer leave()

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/local/explain"
 	"github.com/raftlock/raftlock/agent/local/policy"
 	"github.com/raftlock/raftlock/agent/local/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
@@ -86,6 +87,7 @@ func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duratio
 	case command.Standing_STATE_WAITING:
 		e.position = st.Position
 		e.spans.Waiting(e.lock, st.Position)
+		e.timeline.Enter(explain.Wait, now)
 		s.meter.queued(e)
 		if !e.answered {
 			e.answered = true
@@ -97,6 +99,7 @@ func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duratio
 		e.note(st)
 		e.claim.Granted(st.Token, now)
 		e.spans.Granted(st.Token)
+		e.timeline.Enter(explain.Renew, now)
 		if st.Revoked {
 			s.revoke(e, now)
 		}
@@ -142,6 +145,7 @@ func (s *session) reportHold(e *entry, now time.Duration) {
 	s.lease.report(e)
 	delete(s.unreported, e.seq)
 	s.meter.granted(e)
+	s.noteHeld(e)
 	s.logHold(e, e.spans, "granted")
 	e.spans.End(tracing.OutcomeHeld, "", e.token)
 	e.spans = nil

@@ -31,6 +31,7 @@ func (h *Host) proposalAnswered(f *linkpb.Proposed, now time.Duration) {
 	if e := p.request(); e != nil {
 		e.delivery.Answered()
 		e.spans.SetHolder(f)
+		e.timeline.Answered(f)
 	}
 	switch f.Outcome {
 	case linkpb.Proposed_OUTCOME_QUEUE_FULL:

@@ -11,6 +11,7 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/telemetry/measure"
 )
 
 // attach creates or finds the session that the first request of a stream names. On error, the
@@ -59,6 +60,7 @@ func (h *Host) open(q *api.Open, r *api.SessionRequest, str *stream, peer Peer, 
 	if !s.attachment.wasAccepted() {
 		s.lease.open(bounded(q.TtlNanos))
 		s.resync.opened()
+		s.beginOpen(now)
 	}
 	s.attachment.begin(&command.Command{Seq: q.Seq, Kind: &command.Command_Open{Open: &command.Open{
 		SecretHash: s.secretHash[:], Agent: h.agent(), TtlNanos: q.TtlNanos, Process: s.opener.command(),
@@ -172,6 +174,7 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 	s.holdsAtResume = int(f.Holds)
 	s.noteListedProcesses(r.Processes)
 	s.lease.attached(time.Duration(r.TtlNanos), f.Confirmed, s.host.beatNo)
+	s.endOpen(measure.Granted)
 	s.logAttached(a.GetOpen() != nil)
 	if a.GetOpen() != nil {
 		s.lease.opened(now)

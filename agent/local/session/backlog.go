@@ -34,6 +34,7 @@ func (s *session) sendAcquire(e *entry) {
 	case s.host.pacer.Submit(unsent{s, e}, &e.delivery, e.lock, &s.waiting):
 		s.sendNow(e)
 	}
+	s.noteDelivery(e)
 }
 
 // sendBacklog sends acquires while the window has room.

@@ -15,14 +15,20 @@ import (
 // holdsLost tells the application that holds are lost, and releases them in the cluster. Acquiring
 // a lock again creates a new hold.
 func (s *session) holdsLost(lost []*entry) {
+	expired := 0
 	for _, e := range lost {
+		if !e.revoked {
+			expired++
+		}
 		s.meter.ended(e, measure.Lost, measure.Failed)
 		s.sendUpdate(&api.Standing{Seq: e.seq, State: api.Standing_STATE_GONE, Lock: e.lock, Token: e.token, Reason: api.Reason_REASON_LOST})
 		s.repeatUntilApplied(repeatedKey{kind: repeatRelease, seq: e.seq, token: e.token}, &command.Command{
 			Kind: &command.Command_Release{Release: &command.Release{Hold: e.seq, Token: e.token, Lost: true}},
 		})
 	}
-	s.logLost(len(lost))
+	if expired > 0 {
+		s.logLost(expired)
+	}
 }
 
 // deadlineExtended sends the new deadline, and the grants that were waiting for it.

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"github.com/raftlock/raftlock/agent/local/explain"
 	"github.com/raftlock/raftlock/agent/local/policy"
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
@@ -45,7 +46,8 @@ type entry struct {
 	job      string // the metadata "command", for the audit log; see holderOf
 	audited  uint64 // the token that the audit log recorded for the grant
 	measured measured
-	spans    *uplink.Spans // nil if not traced, or once the grant is reported
+	timeline *explain.Timeline // nil unless it is an unfinished acquire
+	spans    *uplink.Spans     // nil if not traced, or once the grant is reported
 	// releasing has the spans of the request that released the hold.
 	releasing *uplink.Spans
 }

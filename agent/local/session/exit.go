@@ -46,6 +46,7 @@ func (s *session) processExited(p *process) {
 	// leader's quorum check for it would compete with committing the session's end, and delay the
 	// next holder.
 	p.exited = true
+	s.host.readClock()
 	if p == s.opener {
 		s.abandonUnused()
 	}

@@ -51,10 +51,12 @@ func (h *Host) BeatSoon() {
 func (h *Host) sendBeat(now time.Duration) {
 	h.beatSoon = false
 	h.beatNo++
+	h.explain.BeatSent(now)
 	b := beat{number: h.beatNo, sent: now, except: make(map[ID]struct{})}
 	for id, s := range h.sessions {
 		if !s.vouched(now) {
 			b.except[id] = struct{}{}
+			s.notes.silentAt = now
 		}
 	}
 	for id := range h.up.unknownHere {

@@ -33,7 +33,11 @@ func (s *session) logAttached(opened bool) {
 }
 
 func (s *session) logEnded(why api.Reason) {
-	s.host.log(slog.LevelInfo, "session ended", key.Session, s.name(), key.Attachment, s.attachment.number, key.Reason, reasons.Name(why))
+	args := []any{key.Session, s.name(), key.Attachment, s.attachment.number, key.Reason, reasons.Name(why)}
+	if s.notes.lastToken != 0 {
+		args = append(args, key.Lock, s.notes.lastLock, key.Token, s.notes.lastToken)
+	}
+	s.host.log(slog.LevelInfo, "session ended", args...)
 }
 
 func (s *session) logLost(holds int) {

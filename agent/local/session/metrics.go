@@ -66,6 +66,7 @@ func (t meter) finished(e *entry, outcome string) {
 	}
 	m.out = true
 	outcome = translate.OutcomeAt(outcome, t.s.host.reach)
+	t.s.endTimeline(e, outcome)
 	t.cfg.Metrics.Acquired(outcome)
 	if outcome == measure.Granted {
 		t.cfg.Metrics.Took(e.lock)
@@ -96,6 +97,10 @@ func (t meter) ended(e *entry, how, outcome string) {
 		return
 	}
 	m.ended = true
+	if e.revoked && how == measure.Lost { // a revoked hold ends at its deadline
+		how = measure.Revoked
+	}
+	t.s.explainEnd(e, how)
 	t.s.recordEnd(e, how)
 	t.cfg.Metrics.Released(how)
 	if m.granted != 0 {
@@ -123,6 +128,7 @@ func (t meter) lostWhileDown(named []*api.Belief) {
 		t.cfg.Metrics.Released(measure.Lost)
 	}
 	t.s.logLost(lost)
+	t.s.explainLostWhileDown(lost)
 }
 
 // hungUp records that the application closed its stream. SDKs send their first acquire only after

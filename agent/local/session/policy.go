@@ -111,6 +111,7 @@ func (s *session) claimMinimum(e *entry, c *command.Command) (why api.Reason, de
 func (h *Host) PolicyChanged() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.readClock()
 	for _, s := range h.sessions {
 		s.endDeniedWaits()
 	}

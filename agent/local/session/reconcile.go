@@ -254,6 +254,9 @@ func (s *session) takeList(q *api.Reconcile) bool {
 		if e == nil {
 			e = &entry{seq: b.Seq, acquire: b.Lock != "", lock: b.Lock}
 			s.entries[b.Seq] = e
+			if b.Token == 0 {
+				s.beginTimeline(e)
+			}
 			if e.acquire && s.host.cfg.Policy != nil {
 				e.claim = s.host.cfg.Policy.Retake(s.opener.peer, b.Lock)
 			}
@@ -263,6 +266,7 @@ func (s *session) takeList(q *api.Reconcile) bool {
 			e.answered, e.token = true, b.Token
 			delete(s.unreported, b.Seq)
 			e.claim.Held()
+			s.noteHeld(e)
 			e.spans.End(tracing.OutcomeHeld, "", b.Token)
 		}
 		s.noteSequence(b.Seq)

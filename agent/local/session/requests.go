@@ -20,8 +20,12 @@ func (s *session) addRequest(e *entry, t *api.Trace) {
 	if old == nil {
 		e.spans = s.startSpans(e, t)
 		s.meter.asked(e)
+		s.beginTimeline(e)
 	} else if old.spans == nil && !old.reported() {
 		old.spans = s.startSpans(e, t) // the request predates this agent's restart
+		if old.cmd == nil {
+			s.beginTimeline(old)
+		}
 	}
 	if old != nil {
 		// This is a retry after a reconnect. If the grant was already reported, answer locally.
@@ -68,6 +72,7 @@ func (s *session) sendRequest(e *entry) {
 
 func (s *session) sendNow(e *entry) {
 	e.delivery.Sent()
+	s.noteDelivery(e)
 	id := s.propose(e.cmd, pending{what: proposeRequest, seq: e.seq, trace: e.spans.Sent(s.host.up.Link)})
 	if command.AcquireOf(e.cmd) != nil {
 		s.host.pacer.Sent(id, s.host.now)
@@ -178,6 +183,7 @@ func (s *session) leaderQueueFull(p pending) {
 	e := p.request()
 	if e != nil && e.mayWait() && e.position == 0 {
 		e.delivery.NotApplied()
+		s.noteDelivery(e)
 		s.resync.park()
 		s.retrySoon()
 		return

@@ -7,6 +7,7 @@ import (
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/telemetry/measure"
 )
 
 // Serve runs one application's stream until it breaks, ctx ends or the session is over. The Host
@@ -79,6 +80,8 @@ func (h *Host) streamEnded(at *streamOwner, str *stream) {
 	if was {
 		at.s.stream, at.s.listPart = nil, nil
 		at.s.meter.hungUp()
+		h.readClock()
+		at.s.endOpen(measure.Cancelled)
 	}
 	str.forgetList()
 	if at.p.stream == str {

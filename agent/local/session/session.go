@@ -54,6 +54,7 @@ type session struct {
 	// closed is true once the application has asked to end the session.
 	closed bool
 	meter  meter
+	notes  notes
 
 	stream *stream
 	gone   chan struct{} // closed when the Host forgets the session

@@ -272,7 +272,7 @@ func TestSpansEndWithTheirRequest(t *testing.T) {
 			a.beat()
 			s.grants(a, 2, "l", 7)
 			s.confirmed(s.beat())
-		}, "serve(forward wait)", "held"},
+		}, "serve(forward wait no agent)", "held"}, // the agent has not ticked meanwhile
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {

@@ -2,8 +2,10 @@ package uplink
 
 import (
 	"context"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -93,6 +95,12 @@ func (x *Spans) SetHolder(f *linkpb.Proposed) {
 	if by.Agent != "" { // a plain hold is attached to no agent
 		x.heldBy = append(x.heldBy, tracing.HolderAgent.String(by.Agent))
 	}
+	if f.HolderPid != 0 {
+		x.heldBy = append(x.heldBy, tracing.HolderPID.Int(int(f.HolderPid)))
+	}
+	if f.HolderCommand != "" {
+		x.heldBy = append(x.heldBy, tracing.HolderCommand.String(f.HolderCommand))
+	}
 }
 
 // holderLinks returns the span link to the holder's span, if it is known.
@@ -135,6 +143,28 @@ func (x *Spans) Granted(token uint64) {
 func (x *Spans) AddEvent(event string) {
 	if x != nil && x.serve != nil {
 		x.serve.AddEvent(event)
+	}
+}
+
+// AddPast adds a span that began and ended so long ago. Any goroutine may call it.
+func (x *Spans) AddPast(name string, began, ended time.Duration) {
+	if x == nil {
+		return
+	}
+	now := time.Now()
+	_, span := x.tracer.Start(x.ctx, name, trace.WithTimestamp(now.Add(-began)))
+	span.End(trace.WithTimestamp(now.Add(-ended)))
+}
+
+// FailWithoutLeader makes the open spans errors, whatever their outcome will be.
+func (x *Spans) FailWithoutLeader() {
+	if x == nil {
+		return
+	}
+	for _, span := range []trace.Span{x.serve, x.forward, x.wait} {
+		if span != nil {
+			span.SetStatus(codes.Error, tracing.NoLeader)
+		}
 	}
 }
 

@@ -1,0 +1,108 @@
+package explain
+
+import (
+	"log/slog"
+	"time"
+)
+
+const (
+	// silenceMin is how long a heartbeat must stay unanswered for an outage, if the link lasts.
+	silenceMin = time.Second
+	// outagesKept limits the past outages. A wait that outlasts more of them counts the oldest as Wait.
+	outagesKept = 64
+)
+
+// period is a time with one cause.
+type period struct {
+	cause    Cause
+	from, to time.Duration
+}
+
+// outages has the times in which this agent could do nothing for any request. An outage is noticed late, so it
+// counts from the leader's last answer.
+type outages struct {
+	past     []period      // oldest first; they do not overlap
+	heard    time.Duration // when the leader last answered
+	asked    time.Duration // when the first heartbeat since then was sent, or 0
+	linkLost bool          // a link has ended since then
+}
+
+func (o *outages) ongoing(now time.Duration) bool {
+	return o.linkLost || o.asked != 0 && now-o.asked > silenceMin
+}
+
+func (o *outages) add(p period) {
+	o.past = append(o.past[max(len(o.past)+1-outagesKept, 0):], p)
+}
+
+// BeatSent notes that the leader owes an answer.
+func (r *Recorder) BeatSent(now time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.outages.asked == 0 {
+		r.outages.asked = now
+	}
+}
+
+// LinkLost notes the end of a link.
+func (r *Recorder) LinkLost() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.outages.linkLost = true
+}
+
+// LeaderAnswered notes that a leader works, which ends any outage.
+func (r *Recorder) LeaderAnswered(now time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	o := &r.outages
+	if o.ongoing(now) {
+		o.add(period{NoLeader, o.heard, now})
+	}
+	o.heard, o.asked, o.linkLost = now, 0, false
+}
+
+// Paused notes and logs that this agent has not run for a while.
+func (r *Recorder) Paused(from, now time.Duration) {
+	r.mu.Lock()
+	o := &r.outages
+	if o.ongoing(from) {
+		o.add(period{NoLeader, o.heard, from})
+	}
+	o.add(period{AgentPaused, from, now})
+	o.heard, o.asked = now, 0
+	r.mu.Unlock()
+	const message = "this agent was paused, or got no CPU time"
+	if r.allows(message, slog.LevelWarn, Subject{}, now) {
+		r.log.Warn(message, "gap", (now - from).Round(time.Millisecond))
+	}
+}
+
+// noLeader reports whether an outage is going on.
+func (r *Recorder) noLeader(now time.Duration) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.outages.ongoing(now)
+}
+
+// split divides a period that ends now into the outages within it and the rest, which keeps its cause.
+func (r *Recorder) split(whole period) (parts []period) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	at := whole.from
+	until := func(to time.Duration, c Cause) {
+		if to = min(to, whole.to); to > at {
+			parts, at = append(parts, period{c, at, to}), to
+		}
+	}
+	for _, p := range r.outages.past {
+		until(p.from, whole.cause)
+		until(p.to, p.cause)
+	}
+	if r.outages.ongoing(whole.to) {
+		until(r.outages.heard, whole.cause)
+		until(whole.to, NoLeader)
+	}
+	until(whole.to, whole.cause)
+	return parts
+}

@@ -1,0 +1,120 @@
+package explain
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/local/uplink"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/telemetry/tracing"
+)
+
+const (
+	// slow is the time above which an acquire is logged.
+	slow = time.Second
+	// spanMin is the shortest period that gets a span, so that a fast acquire has none of them.
+	spanMin = 10 * time.Millisecond
+)
+
+// spanOf names the spans that a Timeline makes. uplink.Spans has those of the other causes.
+var spanOf = [causes]string{Backlog: tracing.Backlog, Renew: tracing.Renew, NoLeader: tracing.NoLeader, AgentPaused: tracing.NoAgent}
+
+// Timeline adds up where the time of one acquire goes, for its trace and its log line alike. The mutex of its
+// owner guards it. The methods of a nil Timeline do nothing.
+type Timeline struct {
+	recorder     *Recorder
+	spans        *uplink.Spans
+	began, since time.Duration
+	cause        Cause // what it has waited for since then
+	totals       totals
+	replication  time.Duration // as the leader has reported it
+
+	// The holder that the acquire has met first, or nil.
+	holder        *command.Holder
+	holderCommand string
+	holderPID     int32
+}
+
+// Begin starts a Timeline with the cause Commit. spans may be nil.
+func (r *Recorder) Begin(spans *uplink.Spans, now time.Duration) *Timeline {
+	return &Timeline{recorder: r, spans: spans, began: now, since: now}
+}
+
+// Enter notes what the acquire waits for from now on.
+func (t *Timeline) Enter(c Cause, now time.Duration) {
+	if t != nil && t.cause != c {
+		t.endPeriod(now)
+		t.cause = c
+	}
+}
+
+func (t *Timeline) endPeriod(now time.Duration) {
+	whole := period{t.cause, t.since, max(now, t.since)}
+	t.since = whole.to
+	if whole.to-whole.from < spanMin {
+		t.totals[t.cause] += whole.to - whole.from
+		return
+	}
+	for _, p := range t.recorder.split(whole) {
+		t.totals[p.cause] += p.to - p.from
+		if name := spanOf[p.cause]; name != "" && p.to-p.from >= spanMin {
+			t.spans.AddPast(name, now-p.from, now-p.to)
+		}
+	}
+}
+
+// Answered notes what the leader says about the commit and the lock's holder.
+func (t *Timeline) Answered(f *linkpb.Proposed) {
+	if t == nil {
+		return
+	}
+	if t.cause == Commit {
+		t.replication += time.Duration(f.ReplicationNanos)
+	}
+	if t.holder == nil {
+		t.holder, t.holderCommand, t.holderPID = f.HeldBy, f.HolderCommand, f.HolderPid
+	}
+}
+
+// End ends the Timeline, and logs it if it was slow. outcome is a label of package measure. A subject without a
+// lock is the opening of a session, for which an SDK's first acquire waits.
+func (t *Timeline) End(outcome string, now time.Duration, subject func() Subject) {
+	if t == nil {
+		return
+	}
+	t.endPeriod(now)
+	if outcome != measure.Granted && outcome != measure.Refused && t.recorder.noLeader(now) {
+		t.spans.FailWithoutLeader()
+	}
+	if now-t.began > slow {
+		t.log(outcome, subject(), now)
+	}
+}
+
+func (t *Timeline) log(outcome string, s Subject, now time.Duration) {
+	t.totals[Replication] = min(t.replication, t.totals[Commit])
+	t.totals[Commit] -= t.totals[Replication]
+	message, level, cause := "slow acquire", slog.LevelWarn, t.totals.largest()
+	if s.Lock == "" {
+		message = "slow session open"
+	}
+	if cause == Wait {
+		level = slog.LevelInfo
+	}
+	if !t.recorder.allows(message, level, s, now) {
+		return
+	}
+	attrs := []any{"outcome", outcome, "took", (now - t.began).Round(time.Millisecond), "cause", cause.String()}
+	for c := range causes {
+		attrs = appendSet(attrs, c.String(), t.totals[c].Round(time.Millisecond))
+	}
+	if h := t.holder; h != nil {
+		attrs = append(attrs, "holder", h.Owner, "holder_token", h.Token)
+		attrs = appendSet(attrs, "holder_pid", t.holderPID)
+		attrs = appendSet(attrs, "holder_command", t.holderCommand)
+		attrs = appendSet(attrs, "kept", len(h.Session) == 0)
+	}
+	t.recorder.log.Log(t.spans.Context(), level, message, s.attrs(attrs...)...)
+}

@@ -1,0 +1,62 @@
+package plain
+
+// This file tells package explain what becomes of acquires and holds.
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/local/explain"
+	"github.com/raftlock/raftlock/agent/local/uplink"
+	"github.com/raftlock/raftlock/fsm/command"
+)
+
+type arrivalKey struct{}
+
+// WithArrival notes when an acquire has reached the agent. The time until Acquire is called counts as backlog.
+func WithArrival(ctx context.Context, at time.Time) context.Context {
+	return context.WithValue(ctx, arrivalKey{}, at)
+}
+
+// ExplainMissedTurn explains an acquire whose caller gave up before Acquire could be called.
+func (c *Client) ExplainMissedTurn(ctx context.Context, lock, owner, outcome string) {
+	if lock == "" || max(len(lock), len(owner)) > command.NameBytesMax {
+		return // nobody has validated them yet
+	}
+	now := c.cfg.Clock()
+	w := &wait{want: &command.PlainAcquire{Lock: lock, Owner: owner}, timeline: c.beginTimeline(ctx, c.spansBelow(ctx), now)}
+	c.endTimeline(ctx, w, Reply{}, outcome, now)
+}
+
+func (c *Client) beginTimeline(ctx context.Context, spans *uplink.Spans, now time.Duration) *explain.Timeline {
+	arrived := now
+	if at, ok := ctx.Value(arrivalKey{}).(time.Time); ok {
+		arrived -= time.Since(at)
+	}
+	t := c.cfg.Explain.Begin(spans, arrived)
+	t.Enter(explain.Backlog, arrived)
+	t.Enter(explain.Commit, now)
+	return t
+}
+
+func (c *Client) endTimeline(ctx context.Context, w *wait, r Reply, outcome string, now time.Duration) {
+	w.timeline.End(outcome, now, func() explain.Subject {
+		s := explain.Subject{Lock: w.want.Lock, Owner: w.want.Owner, Caller: c.caller(ctx)}
+		if r.Result != nil && holds(r.Result) {
+			s.Token = r.Standings[0].Token
+		}
+		return s
+	})
+}
+
+// explainEnd logs that a hold has ended without a release through this agent.
+func (c *Client) explainEnd(x hold, now time.Duration) {
+	r, s := c.cfg.Explain, explain.Subject{Lock: x.lock, Token: x.token, Owner: x.owner, Caller: x.caller}
+	switch {
+	case x.revoked:
+		r.Lost(s, explain.Revoked, now)
+	case now >= x.deadline:
+		r.Lapsed(s, cmp.Or(r.OutageBefore(x.deadline, x.ttl, now), explain.NotRenewed), now)
+	}
+}

@@ -1,0 +1,59 @@
+package plain
+
+import (
+	"bytes"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/local/explain"
+)
+
+func TestTheLogExplainsAPlainLock(t *testing.T) {
+	for want, story := range map[string]func(*cluster){
+		"outcome=granted took=2s cause=wait wait=2s owner=": func(s *cluster) {
+			a := s.plainlyFor(s.t.Context(), 9*time.Second, "r")
+			s.applied(s.proposal(), plainWaits)
+			s.pass(2 * time.Second)
+			s.changed("x")
+			s.applied(s.proposal(), plainHeld)
+			<-a.done
+		},
+		"lock=l256 token=1 outcome=granted took=3s cause=backlog commit=1s backlog=2s": func(s *cluster) {
+			sent := s.fillWindow(1)
+			s.pass(2 * time.Second)
+			s.grant(sent[0])
+			s.pass(time.Second)
+			s.grant(s.proposals()[0])
+		},
+		"lock=x token=1 outcome=granted took=2s cause=no_leader no_leader=2s": func(s *cluster) {
+			s.c.LinkDown()
+			s.c.cfg.Explain.LinkLost()
+			s.try(s.t.Context(), "x")
+			s.pass(2 * time.Second)
+			s.relink()
+			s.grant(s.proposal())
+		},
+		"lock=x outcome=failed took=2s cause=backlog backlog=2s": func(s *cluster) {
+			s.pass(2 * time.Second)
+			s.c.ExplainMissedTurn(WithArrival(s.t.Context(), time.Now().Add(-2*time.Second)), "x", "o", "failed")
+		},
+		`another agent" lock=x token=1 cause=not_renewed owner=o`: func(s *cluster) {
+			s.try(s.t.Context(), "x")
+			s.grant(s.proposal())
+			s.pass(time.Minute)
+			s.c.Retry()
+		},
+	} {
+		withCluster(t, func(t *testing.T, s *cluster) {
+			var log bytes.Buffer
+			s.c.cfg.Explain = explain.New(slog.New(slog.NewTextHandler(&log, nil)), s.now())
+			s.c.cfg.Explain.LeaderAnswered(s.now())
+			story(s)
+			if strings.Count(log.String(), want) != 1 {
+				t.Errorf("want once: %s\nin the log:\n%s", want, &log)
+			}
+		})
+	}
+}

@@ -1,0 +1,110 @@
+package session
+
+// This file tells package explain what becomes of acquires and holds. The caller holds the Host's mutex.
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/local/explain"
+	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/telemetry/measure"
+)
+
+// pauseMin is how late a Tick must be to show that this agent was paused. With short TTLs, three heartbeats are enough.
+const pauseMin = time.Second
+
+// notes is what a session remembers only for the log.
+type notes struct {
+	opening  *explain.Timeline // nil unless the application waits for the session to open
+	silentAt time.Duration     // when a heartbeat last left the session out
+	// The newest hold.
+	lastLock  string
+	lastToken uint64
+}
+
+// Explain returns the Recorder that the Host tells of outages and pauses.
+func (h *Host) Explain() *explain.Recorder { return h.explain }
+
+// provesLeader reports whether only a working leader sends this frame.
+func provesLeader(f *link.Down) bool {
+	return f.GetBeat() != nil || f.GetProposed().GetOutcome() == linkpb.Proposed_OUTCOME_APPLIED
+}
+
+func (s *session) subject() explain.Subject {
+	return explain.Subject{Session: s.name(), Caller: callerOf(s.opener.peer)}
+}
+
+func (s *session) subjectOf(e *entry) explain.Subject {
+	return explain.Subject{Lock: e.lock, Token: e.token, Session: s.name(), Caller: s.holderOf(e)}
+}
+
+func (s *session) beginOpen(now time.Duration) {
+	if s.notes.opening == nil {
+		s.notes.opening = s.host.explain.Begin(nil, now)
+	}
+}
+
+// endOpen ends the timeline of an open, if there is one.
+func (s *session) endOpen(outcome string) {
+	if t := s.notes.opening; t != nil {
+		s.notes.opening = nil
+		t.End(outcome, s.host.now, s.subject)
+	}
+}
+
+func (s *session) beginTimeline(e *entry) {
+	if e.acquire {
+		e.timeline = s.host.explain.Begin(e.spans, s.host.now)
+	}
+}
+
+// noteDelivery follows an acquire into the backlog and out of it, until the cluster has queued or granted it.
+func (s *session) noteDelivery(e *entry) {
+	switch {
+	case e.position != 0, e.held():
+	case e.inFlight():
+		e.timeline.Enter(explain.Commit, s.host.now)
+	default:
+		e.timeline.Enter(explain.Backlog, s.host.now)
+	}
+}
+
+func (s *session) endTimeline(e *entry, outcome string) {
+	e.timeline.End(outcome, s.host.now, func() explain.Subject { return s.subjectOf(e) })
+	e.timeline = nil
+}
+
+func (s *session) noteHeld(e *entry) { s.notes.lastLock, s.notes.lastToken = e.lock, e.token }
+
+// explainEnd logs the end of a hold, unless its application has ended it. how is as for recordEnd.
+func (s *session) explainEnd(e *entry, how string) {
+	r, now := s.host.explain, s.host.now
+	switch {
+	case how == measure.Released, how == measure.SessionEnded && s.closed:
+	case how == measure.Revoked && e.by != "":
+		r.Lost(s.subjectOf(e), explain.Revoked, now, "by", e.by, key.Reason, e.why)
+	case how == measure.Revoked:
+		r.Lost(s.subjectOf(e), explain.Revoked, now)
+	case s.opener.exited && len(s.joined) == 0:
+		r.Lost(s.subjectOf(e), explain.ProcessExited, now)
+	default:
+		r.Lost(s.subjectOf(e), s.whyNotRenewed(s.lease.deadlineOf(e)), now, "ttl", s.lease.ttl)
+	}
+}
+
+// whyNotRenewed returns what went wrong in the lease that ends at deadline.
+func (s *session) whyNotRenewed(deadline time.Duration) string {
+	now, otherwise := s.host.now, explain.Unknown
+	if s.notes.silentAt > deadline-s.lease.ttl || !s.vouched(now) {
+		otherwise = explain.ProcessSilent
+	}
+	return cmp.Or(s.host.explain.OutageBefore(deadline, s.lease.ttl, now), otherwise)
+}
+
+// explainLostWhileDown logs holds that were lost before the session was resumed, so their locks are not known here.
+func (s *session) explainLostWhileDown(holds int) {
+	s.host.explain.Lost(s.subject(), s.whyNotRenewed(s.lease.earlierDeadline), s.host.now, "holds", holds)
+}
