@@ -78,7 +78,7 @@ var table = []row{
 		"it only measures and compares"},
 	{[]string{"agent/cluster/succession"}, nil,
 		"it only decides, from the facts that it is given"},
-	{[]string{"agent/cluster/replica"}, []string{"agent/cluster/succession", "agent/cluster/tenants", "agent/cluster/guard", "agent/cluster/leader", "agent/cluster/vitals", "internal/chore", "agent/local/watch", "agent/cluster/membership", "agent/cluster/roles", "consensus", "consensus/hraft", "fsm", "fsm/command", "link/linkpb", "telemetry", "telemetry/key"},
+	{[]string{"agent/cluster/replica"}, []string{"agent/cluster/succession", "agent/cluster/tenants", "agent/cluster/guard", "agent/cluster/leader", "agent/cluster/vitals", "internal/chore", "internal/shell", "agent/local/watch", "agent/cluster/membership", "agent/cluster/roles", "consensus", "consensus/hraft", "fsm", "fsm/command", "link/linkpb", "telemetry", "telemetry/key"},
 		"the Raft server starts and stops without the agent's other parts"},
 	{[]string{"agent/cluster/recovery"}, []string{"agent/cluster/membership", "consensus", "consensus/hraft", "fsm", "fsm/command", "link", "link/linkpb", "telemetry/key", "internal/chore"},
 		"parts of the agent are composed by agent, and do not know it"},

@@ -10,6 +10,7 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/succession"
 	"github.com/raftlock/raftlock/agent/cluster/vitals"
 	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/internal/shell"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
@@ -67,7 +68,7 @@ func (s *Server) preferenceOutlook(l *leading, members *linkpb.MembersAnswer) []
 	}
 	next := slices.MinFunc(preferred, func(a, b succession.Voter) int { return cmp.Compare(a.Wait, b.Wait) })
 	if transferring := len(l.turn) > 0; !transferring && !s.history.Allows(succession.Preference, s.cfg.Clock()) {
-		return []string{"a voter with --prefer-leader does not lead, because a hand-over has failed; run raftlock admin transfer-leader " + next.Name}
+		return []string{"a voter with --prefer-leader does not lead, because a hand-over has failed; run raftlock admin transfer-leader " + shell.Quote(next.Name)}
 	}
 	const takesOver = "a voter with --prefer-leader takes over when it has been healthy and reachable for "
 	if wait := next.PreferredAfter(); wait > succession.PreferredAfter {

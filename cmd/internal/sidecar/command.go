@@ -348,9 +348,6 @@ func (f *flags) logger(to io.Writer) (*slog.Logger, error) {
 	return slog.New(telemetry.LogHandler(format(to))), err
 }
 
-// quoted shell-quotes a path.
-func quoted(path string) string { return shell.Quote(path) }
-
 // raftlockPath returns the CLI's name for printed commands. A CLI in this executable's
 // directory (as after "make run") gets its full path, since it may not be in PATH.
 func raftlockPath() string {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/raftlock/raftlock/internal/shell"
 	"github.com/raftlock/raftlock/internal/typed"
 )
 
@@ -32,7 +33,7 @@ func noArguments(cmd *cobra.Command, args []string) error {
 	case slices.Contains([]string{"true", "false", "yes", "no", "on", "off"}, strings.ToLower(word)):
 		return fmt.Errorf("unknown command %q: if it belongs to the flag before it, write --flag=%s", word, word)
 	case strings.HasSuffix(word, ".yaml"), strings.HasSuffix(word, ".yml"):
-		return fmt.Errorf("unknown command %q: to read settings from a file, write --config %s", word, word)
+		return fmt.Errorf("unknown command %q: to read settings from a file, write --config %s", word, shell.Quote(word))
 	case cmd.HasParent():
 		return fmt.Errorf("unknown command %q for %s", word, cmd.CommandPath())
 	}

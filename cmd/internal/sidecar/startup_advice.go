@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/raftlock/raftlock/internal/shell"
 )
 
 // installation describes how the agent was started, which decides the cure for a startup error.
@@ -47,7 +49,7 @@ func (in installation) readOnlyAdvice(path string) string {
 	}
 	dir := "DIRECTORY"
 	if within(in.dataDir, path) || within(path, in.dataDir) { // the second is a parent that could not be created
-		dir = quoted(in.dataDir)
+		dir = shell.Quote(in.dataDir)
 	}
 	advice := "\nunless the disk itself is read-only, the cause is the unit's ProtectSystem=strict." +
 		fmt.Sprintf(" Create a directory that belongs to %s, run sudo systemctl edit raftlock, and add under [Service]: ReadWritePaths=%s", userName(in.uid), dir)
@@ -76,9 +78,9 @@ func (in installation) ownerAdvice(path string) string {
 	switch {
 	case within(in.dataDir, path):
 		// With the slash, chown follows a data directory that is a symbolic link.
-		top, command = in.dataDir, fmt.Sprintf("chown -R %s %s", me, quoted(filepath.Clean(in.dataDir)+"/"))
+		top, command = in.dataDir, fmt.Sprintf("chown -R %s %s", shell.Quote(me), shell.Quote(filepath.Clean(in.dataDir)+"/"))
 	case path == in.auditLog:
-		top, command = path, fmt.Sprintf("chown %s %s", me, quoted(path))
+		top, command = path, fmt.Sprintf("chown %s %s", shell.Quote(me), shell.Quote(path))
 	default:
 		return ""
 	}
