@@ -673,7 +673,7 @@ minimise: ## faults: leave faults out of a failing seed while it still fails (SE
 # These look for unknown bugs. "make test-all" omits them, and "make search" and "make search-soon" run them.
 SEARCHES := ^(TestSchedules|TestUnderFire)$$
 # These also run in the ordinary tests, with fixed seeds. Here they get fresh ones.
-DRAWING  := ^(TestLife|TestReplacement|TestRefresh|TestModel|TestAgreesWithModel|TestSplit|TestChaos|TestAnyDisturbances|TestRandomSchedules|TestSchedulesWithALiar)$$
+DRAWING  := ^(TestLife|TestReplacement|TestRefresh|TestModel|TestAgreesWithModel|TestSplit|TestChaos|TestAnyDisturbances|TestRandomSchedules|TestSchedulesWithALiar|TestRandomElections)$$
 
 # How long to keep starting schedules, such as 1m. If it is empty, RAFTLOCK_SCHEDULES of them run.
 SEARCH ?=
@@ -684,7 +684,7 @@ search: programs $(PYTHON_DEV)/$(MADE) ## faults: look for unknown bugs with fre
 	RAFTLOCK_SEED=$$seed $(PYTHON_DEV)/$(PYTEST)/test_chaos.py sdk/python/tests/test_hostile.py sdk/python/tests/test_promise.py::test_the_promise_holds >$(BIN)/search.log 2>&1 & python=$$!; \
 	RAFTLOCK_SEED=$$seed RAFTLOCK_SEARCH=$(SEARCH) RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
 		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)|$(DRAWING)' \
-		./agent/cluster/membership ./agent/cluster/roles ./fsm ./lease ./link ./sdk/go ./sim ./sim/processes | grep -Ev '^ *(=== |--- PASS)' || failed=1; \
+		./agent/cluster/membership ./agent/cluster/roles ./consensus ./fsm ./lease ./link ./sdk/go ./sim ./sim/processes | grep -Ev '^ *(=== |--- PASS)' || failed=1; \
 	wait $$python || failed=1; cat $(BIN)/search.log; exit $$failed
 
 # Each commit has seeds of its own, so CI keeps searching, and a second run tries the same faults again.
@@ -693,7 +693,7 @@ COMMIT_SEED = $$((0x$$(git -c safe.directory='*' rev-parse HEAD 2>/dev/null | cu
 .PHONY: search-soon
 search-soon: programs $(PYTHON_DEV)/$(MADE) ## faults: 100 random schedules and 45 s of faults on real processes, with this commit's seeds
 	RAFTLOCK_SEED=$${RAFTLOCK_SEED:-$(COMMIT_SEED)} RAFTLOCK_SCHEDULES=100 RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
-		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)' ./sim ./sim/processes | grep -Ev '^ *(=== |--- PASS)'
+		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)|^TestRandomElections$$' ./consensus ./sim ./sim/processes | grep -Ev '^ *(=== |--- PASS)'
 
 # docs/promise.md.
 DEPTH   ?= 2
