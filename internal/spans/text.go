@@ -13,7 +13,10 @@ import (
 // barWidth is the width of the bar that shows when a span began and ended.
 const barWidth = 24
 
-// meanings maps the names of the agents' spans to descriptions for display.
+// sdkCall is the name of the span that an SDK makes for an acquire.
+const sdkCall = "raftlock.acquire"
+
+// meanings maps the names of RaftLock's spans to descriptions for display.
 var meanings = map[string]string{
 	"serve":     "the request at its agent",
 	"forward":   "ask the leader",
@@ -23,18 +26,45 @@ var meanings = map[string]string{
 	"replicate": "until a majority has it too",
 	"apply":     "change the state",
 	"wait":      "in the lock's queue",
+	"no leader": "the agent reaches no leader",
+	"backlog":   "not sent yet, because the leader is busy",
+	"renew":     "renew the lease before the grant",
+
+	sdkCall:        "the application's call",
+	"no agent":     "the application reaches no agent",
+	"open session": "open or resume the session",
 }
 
 // acquires lists the span names of acquires made without a session.
 var acquires = []string{"POST /locks/acquire", "raftlock.v1.RaftLock/Acquire", "raftlock.v1.RaftLock/Take"}
 
-// IsAcquire reports whether an agent made the span for an application's acquire.
+// IsAcquire reports whether an SDK or an agent made the span for an application's acquire.
 func (s *Span) IsAcquire() bool {
-	return s.GetName() == "serve" && Attribute(s.GetAttributes(), "raftlock.request") == "acquire" || slices.Contains(acquires, s.GetName())
+	if s.GetName() == "serve" {
+		return Attribute(s.GetAttributes(), "raftlock.request") == "acquire"
+	}
+	return s.GetName() == sdkCall || slices.Contains(acquires, s.GetName())
 }
 
-// IsWhole reports whether all of the leader's spans for this request have arrived.
+// Call returns the span of the SDK's call that made the request s. Without one, it returns s.
+func (s *Span) Call() *Span {
+	if s.Above != nil && s.Above.GetName() == sdkCall {
+		return s.Above
+	}
+	return s
+}
+
+// MayLackCall reports whether the span of an SDK's call may still arrive for the request s.
+func (s *Span) MayLackCall() bool {
+	return s.GetName() == "serve" && s.Above == nil && len(s.GetParentSpanId()) > 0
+}
+
+// IsWhole reports whether the agent's and the leader's spans below s have all arrived.
 func (s *Span) IsWhole() bool {
+	endedCall := func(b *Span) bool { return b.IsAcquire() && b.Outcome() == s.Outcome() }
+	if s.GetName() == sdkCall && !slices.ContainsFunc(s.Below, endedCall) {
+		return false
+	}
 	return s.Find(func(s *Span) bool { return s.GetName() == "forward" && len(s.Below) == 0 }) == nil
 }
 
@@ -65,17 +95,21 @@ type Step struct {
 // Steps returns s and all spans below it. Names in them are untrusted input.
 func (s *Span) Steps() []Step {
 	var steps []Step
-	var add func(x *Span, depth int)
-	add = func(x *Span, depth int) {
+	var add func(x *Span, depth int, from time.Duration)
+	add = func(x *Span, depth int, from time.Duration) {
 		steps = append(steps, Step{
 			Name: x.GetName(), Means: meanings[x.GetName()], Process: x.Process, Holder: x.Holder(),
-			Depth: depth, From: x.Began() - s.Began(), Took: x.Took(),
+			Depth: depth, From: from, Took: x.Took(),
 		})
 		for _, b := range x.Below {
-			add(b, depth+1)
+			offset := b.Began() - x.Began()
+			if b.GetName() == "commit" && b.Process != x.Process { // the leader's clock may differ
+				offset = max(0, min(offset, x.Took()-b.Took()))
+			}
+			add(b, depth+1, from+offset)
 		}
 	}
-	add(s, 0)
+	add(s, 0, 0)
 	return steps
 }
 
@@ -96,12 +130,17 @@ func (s *Span) Lines() []string {
 	return append(lines, fmt.Sprintf("trace %x", s.GetTraceId()))
 }
 
-// Summary returns one line with an acquire's outcome, its duration and the holder that it waited
-// for.
+// Summary returns one line with an acquire's outcome, its duration and its causes, the main one first.
 func (s *Span) Summary() string {
 	text := fmt.Sprintf("%q: %s after %s", s.Lock(), s.Outcome(), durationText(s.Took()))
-	if wait := s.Named("wait"); wait != nil {
-		text += fmt.Sprintf("; %s of it in the queue, behind %s", durationText(wait.Took()), cmp.Or(wait.Holder(), "somebody"))
+	if len(s.Below) == 0 {
+		return text
+	}
+	for _, c := range s.Causes() {
+		text += fmt.Sprintf("; %s of it %s", durationText(c.Took), c.Text)
+		if c.Span == "wait" {
+			text += ", behind " + cmp.Or(s.Behind(), "somebody")
+		}
 	}
 	return text
 }
@@ -111,7 +150,11 @@ func (s *Span) Lock() string { return s.attribute("lock") }
 
 // Outcome says how a request ended, such as "granted" or "refused".
 func (s *Span) Outcome() string {
-	outcome := cmp.Or(Attribute(s.GetAttributes(), "raftlock.outcome"), s.Named("wait").attribute("outcome"), s.attribute("outcome"))
+	var lastWait *Span
+	if waits := s.Waits(); len(waits) > 0 {
+		lastWait = waits[len(waits)-1]
+	}
+	outcome := cmp.Or(Attribute(s.GetAttributes(), "raftlock.outcome"), lastWait.attribute("outcome"), s.attribute("outcome"), "ended")
 	if outcome == "held" {
 		return "granted"
 	}

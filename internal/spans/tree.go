@@ -15,6 +15,7 @@ type Span struct {
 	*otlp.Span
 	// Process is the name of the agent or service that recorded the span.
 	Process string
+	Above   *Span // nil if the span has no parent, or that was not received
 	Below   []*Span
 }
 
@@ -37,7 +38,7 @@ func Trees(received []*otlp.ResourceSpans) []*Span {
 	slices.SortStableFunc(all, func(a, b *Span) int { return cmp.Compare(a.GetStartTimeUnixNano(), b.GetStartTimeUnixNano()) })
 	for _, s := range all {
 		if parent := byID[idOf(s.GetTraceId(), s.GetParentSpanId())]; parent != nil && parent != s {
-			parent.Below = append(parent.Below, s)
+			s.Above, parent.Below = parent, append(parent.Below, s)
 		} else {
 			tops = append(tops, s)
 		}
@@ -72,6 +73,11 @@ func (s *Span) Find(meant func(*Span) bool) *Span {
 // Named returns s, or the first span below it, that has this name. It returns nil if there is none.
 func (s *Span) Named(name string) *Span {
 	return s.Find(func(s *Span) bool { return s.GetName() == name })
+}
+
+// WithID is like Named, for a span's id.
+func (s *Span) WithID(id string) *Span {
+	return s.Find(func(s *Span) bool { return string(s.GetSpanId()) == id })
 }
 
 // Attribute returns the value of an attribute as text. It returns "" if there is none.

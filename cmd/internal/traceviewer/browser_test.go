@@ -27,7 +27,7 @@ func TestPageInBrowser(t *testing.T) {
 	scope.Spans = append(scope.Spans, &otlp.Span{TraceId: []byte("ann"), SpanId: []byte("x"), ParentSpanId: []byte("w"), Name: "a quick step",
 		StartTimeUnixNano: scope.Spans[0].StartTimeUnixNano, EndTimeUnixNano: scope.Spans[0].StartTimeUnixNano + 1})
 	s.add(data, time.Now())
-	p.Sees("#summary", "The lock was granted after 20.00\u00a0s. For 20.00\u00a0s, ben on n1 (token 7) had it.")
+	p.Sees("#summary", "The acquire spent 100% of its time in the queue. The lock was granted after 20.00\u00a0s. For 20.00\u00a0s, ben on n1 (token 7) had it.")
 	p.Sees("#holders", "token 7, n1")
 	p.Click("Show 1 quick step")
 	p.Sees("#steps", "a quick step")
@@ -39,4 +39,5 @@ func TestPageInBrowser(t *testing.T) {
 	p.Sees("#lock", "deploy")
 	p.Click("<b>evil</b>")
 	p.Sees("#lock", "<b>evil</b>")
+	p.Sees("#summary", "The acquire spent 100% of its time outside any recorded step.")
 }

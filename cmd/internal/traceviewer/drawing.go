@@ -26,6 +26,7 @@ type drawing struct {
 	Took    time.Duration `json:"took"`
 	Waited  time.Duration `json:"waited"`
 	Behind  string        `json:"behind"`
+	Causes  []spans.Cause `json:"causes"`
 	Steps   []spans.Step  `json:"steps"`
 	Holders []holding     `json:"holders"`
 }
@@ -65,15 +66,26 @@ func (r *receiver) drawings() []drawing {
 		d := drawing{
 			ID: hex.EncodeToString(s.GetSpanId()), Trace: hex.EncodeToString(s.GetTraceId()), Ended: time.Unix(0, int64(s.GetEndTimeUnixNano())),
 			Lock: s.Lock(), Outcome: s.Outcome(), Took: s.Took(), Steps: s.Steps(), Holders: []holding{},
+			Causes: s.Causes(), Waited: s.Waited(), Behind: s.Behind(),
 		}
-		if wait := s.Named("wait"); wait != nil {
-			d.Waited, d.Behind = wait.Took(), wait.Holder()
-			d.Holders = r.holders(s, wait)
+		for _, wait := range s.Waits() {
+			for _, h := range r.holders(s, wait) {
+				d.addHolder(h)
+			}
 		}
 		all = append(all, d)
 	}
 	slices.SortStableFunc(all, func(a, b drawing) int { return b.Ended.Compare(a.Ended) })
 	return all
+}
+
+// addHolder adds a period to d.Holders. A hold that several waits have seen is listed once.
+func (d *drawing) addHolder(h holding) {
+	if i := slices.IndexFunc(d.Holders, func(known holding) bool { return known.Token == h.Token }); i >= 0 {
+		d.Holders[i].To = max(d.Holders[i].To, h.To)
+		return
+	}
+	d.Holders = append(d.Holders, h)
 }
 
 // holders returns the lock's successive holders while the acquire s waited. The wait span names

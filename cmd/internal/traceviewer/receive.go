@@ -24,7 +24,7 @@ const (
 	spansKept  = 1000
 	// requestMax limits the size of an OTLP request body, in bytes.
 	requestMax = 16 << 20
-	// spansTimeout is how long to wait for the spans of other agents. They send theirs every
+	// spansTimeout is how long to wait for the spans of other processes. They send theirs every
 	// five seconds, unless OTEL_BSP_SCHEDULE_DELAY is set.
 	spansTimeout = 6 * time.Second
 )
@@ -41,7 +41,7 @@ type receiver struct {
 	grants []grant       // grants to waiters, the oldest first
 }
 
-// slowAcquire is a slow acquire that is not shown yet, because spans from other agents may still
+// slowAcquire is a slow acquire that is not shown yet, because spans from other processes may still
 // arrive.
 type slowAcquire struct {
 	trace, span string
@@ -120,27 +120,54 @@ func (r *receiver) add(received *otlp.TracesData, now time.Time) {
 }
 
 // next returns the slow acquires whose spans have all arrived, or whose spansTimeout has expired.
-// It returns each acquire once.
+// An SDK's call and its requests count as one acquire. If a slow part of it arrives after the timeout,
+// next returns the call with all parts, and that replaces the earlier ones on the page.
 func (r *receiver) next(now time.Time) []*spans.Span {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	calls := r.slowCalls()
+	incomplete := map[*spans.Span]bool{}
+	for a, s := range calls {
+		if now.Before(a.until) && (!s.IsWhole() || s.MayLackCall()) {
+			incomplete[s] = true
+		}
+	}
 	var found []*spans.Span
+	for _, a := range r.slow {
+		if s := calls[a]; s != nil && !incomplete[s] && !slices.Contains(found, s) {
+			found = append(found, s)
+			r.putOnPage(s)
+		}
+	}
+	r.slow = slices.DeleteFunc(r.slow, func(a slowAcquire) bool { return !incomplete[calls[a]] })
+	return found
+}
+
+// slowCalls returns the tree to show for each of r.slow whose span is still remembered.
+func (r *receiver) slowCalls() map[slowAcquire]*spans.Span {
+	calls := map[slowAcquire]*spans.Span{}
 	trees := map[string][]*spans.Span{} // by the id of their trace
-	r.slow = slices.DeleteFunc(r.slow, func(a slowAcquire) bool {
+	for _, a := range r.slow {
 		if trees[a.trace] == nil {
 			trees[a.trace] = spans.Trees(r.all[a.trace])
 		}
 		for _, top := range trees[a.trace] {
-			if s := top.Find(func(s *spans.Span) bool { return string(s.GetSpanId()) == a.span }); s != nil {
-				if !s.IsWhole() && now.Before(a.until) {
-					return false
+			if s := top.WithID(a.span); s != nil {
+				if s.Call().Took() > r.slower { // a request can outlast a call that gave up
+					s = s.Call()
 				}
-				found = append(found, s)
+				calls[a] = s
 			}
 		}
-		return true
+	}
+	return calls
+}
+
+// putOnPage adds s to r.ready, in place of any parts of it.
+func (r *receiver) putOnPage(s *spans.Span) {
+	r.ready = slices.DeleteFunc(r.ready, func(old *spans.Span) bool {
+		return bytes.Equal(old.GetTraceId(), s.GetTraceId()) && s.WithID(string(old.GetSpanId())) != nil
 	})
-	r.ready = append(r.ready, found...)
+	r.ready = append(r.ready, s)
 	r.ready = r.ready[max(0, len(r.ready)-acquiresDrawn):]
-	return found
 }

@@ -119,6 +119,36 @@ func TestWaitForTheLeader(t *testing.T) {
 	}
 }
 
+// An SDK's call and its requests are one acquire, in whichever order their spans arrive.
+func TestCallIsOneAcquire(t *testing.T) {
+	part := func(id, parent, name, outcome string) *otlp.TracesData {
+		data := acquired("a", time.Second)
+		s := data.ResourceSpans[0].ScopeSpans[0].Spans[0]
+		s.SpanId, s.ParentSpanId, s.Name = []byte(id), []byte(parent), name
+		s.Attributes = attributes("request", "acquire", "outcome", outcome)
+		return data
+	}
+	parts := map[rune]*otlp.TracesData{
+		'c': part("c", "app", "raftlock.acquire", "held"), '1': part("1", "c", "serve", "gone"), '2': part("2", "c", "serve", "held"),
+	}
+	// At a dot, spansTimeout passes.
+	for arrivals, want := range map[string]string{"12c": "c", "c12": "c", "1c2.": "c", "2.": "2", "c.": "c", "1.2c": "1c", "c.2": "cc"} {
+		r, now, printed := &receiver{}, time.Now(), ""
+		for _, id := range arrivals {
+			if id == '.' {
+				now = now.Add(spansTimeout)
+			}
+			r.add(parts[id], now)
+			for _, s := range r.next(now) {
+				printed += string(s.GetSpanId())
+			}
+		}
+		if printed != want || len(r.ready) != 1 {
+			t.Errorf("%s: printed %q, want %q; the page has %d acquires", arrivals, printed, want, len(r.ready))
+		}
+	}
+}
+
 // A program can put all that it does into one trace.
 func TestTraceWithoutEnd(t *testing.T) {
 	r := &receiver{}

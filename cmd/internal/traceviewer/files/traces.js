@@ -24,11 +24,16 @@ function place(e, from, took, all) {
   e.style.width = `${Math.max(part(from + took) - part(from), 0)}%`;
 }
 
+function mainCause(a) {
+  const [main] = a.causes;
+  return main?.span === 'wait' && a.behind ? `behind ${a.behind}` : main?.text ?? a.outcome;
+}
+
 function makeItem(a) {
   const e = make('li');
   const b = make('button');
   b.append(make('span', 'name', a.lock || '(no name)'), make('span', '', time(a.took)),
-    make('span', 'soft', a.behind ? `behind ${a.behind}` : a.outcome), make('span', 'soft', clock(new Date(a.ended))));
+    make('span', 'soft'), make('span', 'soft', clock(new Date(a.ended))));
   b.onclick = () => { chosen = a.id; draw(); $('one').focus(); };
   e.append(b);
   return e;
@@ -39,6 +44,7 @@ function drawList() {
   acquires.forEach((a, i) => {
     if (!items.has(a.id)) items.set(a.id, makeItem(a));
     const e = items.get(a.id);
+    write(e.querySelector('.soft'), mainCause(a)); // late spans can change it
     e.firstChild.ariaCurrent = a.id === chosen ? 'true' : null;
     if ($('list').children[i] !== e) $('list').insertBefore(e, $('list').children[i] || null);
   });
@@ -70,17 +76,23 @@ function drawStep(s, all) {
   return e;
 }
 
-const endings = { granted: 'The lock was granted', cancelled: 'The application gave up', refused: 'The request was refused' };
+const endings = { granted: 'The lock was granted', cancelled: 'The application gave up', refused: 'The request was refused', ended: 'It ended' };
+
+function causesText(a) {
+  const parts = a.causes.filter((c) => c.took >= a.took * quick)
+    .map((c, i) => `${Math.round(100 * c.took / a.took)}% ${i === 0 ? 'of its time ' : ''}${c.text}`);
+  return parts.length ? `The acquire spent ${new Intl.ListFormat('en').format(parts)}.` : '';
+}
 
 function waitText(a) {
-  if (!a.waited) return 'It did not wait for a holder: the steps say what was slow.';
+  if (!a.waited) return '';
   const others = a.holders.length > 1 ? `${a.holders.length} others had it` : `${a.behind || 'somebody else'} had it`;
   return `For ${time(a.waited)}, ${others}.`;
 }
 
 function drawOne(a) {
   write($('lock'), a.lock || '(no name)');
-  write($('summary'), `${endings[a.outcome] || `It ended (${a.outcome})`} after ${time(a.took)}. ${waitText(a)}`);
+  write($('summary'), `${causesText(a)} ${endings[a.outcome] || `It ended (${a.outcome})`} after ${time(a.took)}. ${waitText(a)}`);
   $('meanwhile').hidden = a.holders.length === 0;
   $('holders').replaceChildren(...a.holders.map((h) => drawHolder(h, a.took)));
   const isQuick = (s) => s.depth > 0 && s.took < a.took * quick;
