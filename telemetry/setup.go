@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/prometheus/otlptranslator"
 	"go.opentelemetry.io/contrib/exporters/autoexport"
+	"go.opentelemetry.io/otel"
 	promexporter "go.opentelemetry.io/otel/exporters/prometheus"
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/sdk/metric"
@@ -25,9 +27,10 @@ import (
 	"github.com/raftlock/raftlock/telemetry/tracing"
 )
 
-// shutdownTimeout is how long Shutdown may take. It must be short: the agent waits for
-// Shutdown before it stops, and a supervisor waits for the agent.
-const shutdownTimeout = 5 * time.Second
+// shutdownTimeout is how long Shutdown may take. Nobody renews this host's locks until the agent has
+// exited and started again, so a collector may cost at most a second. One that is 150 ms away gets six
+// round trips, which is enough for a new TLS connection and the last batch.
+const shutdownTimeout = 900 * time.Millisecond
 
 // Config has the settings of Setup. Log is required.
 type Config struct {
@@ -37,7 +40,7 @@ type Config struct {
 	// Log receives export failures. Danger: it must not export its lines through this
 	// Telemetry.
 	Log *slog.Logger
-	// ShutdownTimeout is the longest time that Shutdown may take, default 5 s.
+	// ShutdownTimeout is the longest time that Shutdown may take, default 900 ms.
 	ShutdownTimeout time.Duration
 	// Patterns select the locks that have metrics of their own. Their labels must differ.
 	Patterns []Pattern
@@ -192,6 +195,17 @@ func (t *Telemetry) Handler() http.Handler {
 	}))
 }
 
+// FlushSpans sends the queued spans now. If it is called when the agent begins to stop, Shutdown finds an
+// open connection and little left to send. It returns when Shutdown does, at the latest.
+func (t *Telemetry) FlushSpans() {
+	if t.traces == nil {
+		return
+	}
+	if err := t.traces.ForceFlush(context.Background()); err != nil {
+		otel.Handle(err)
+	}
+}
+
 // Shutdown sends what is queued, and ends the goroutines that Setup started. It returns
 // when ctx ends or Config.ShutdownTimeout has passed, at the latest. What a collector has
 // not accepted by then is lost. Shutdown may be called more than once.
@@ -207,13 +221,18 @@ func (t *Telemetry) shutdown(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, t.bound)
 	defer cancel()
 	// Shut traces and metrics down concurrently, because each may need the whole timeout.
-	var traces, metrics error
-	var both sync.WaitGroup
+	// The metrics' exporter can block beyond ctx in a write, so it is left behind then.
+	metrics := make(chan error, 1)
+	go func() { metrics <- t.metrics.Shutdown(ctx) }()
+	var traces error
 	if t.traces != nil {
 		defer t.stopSending()
-		both.Go(func() { traces = t.traces.Shutdown(ctx) })
+		traces = t.traces.Shutdown(ctx)
 	}
-	both.Go(func() { metrics = t.metrics.Shutdown(ctx) })
-	both.Wait()
-	return errors.Join(traces, metrics)
+	select {
+	case err := <-metrics:
+		return errors.Join(traces, err)
+	case <-ctx.Done():
+		return cmp.Or(traces, ctx.Err())
+	}
 }

@@ -222,7 +222,7 @@ func TestSpansAndMetricsArrive(t *testing.T) {
 			}
 			set["OTEL_EXPORTER_OTLP_PROTOCOL"] = "grpc"
 			clean(t, set)
-			tel := setUp(t, Config{Instance: "a", Version: "1", Patterns: []Pattern{prefixed("job")}})
+			tel := setUp(t, Config{Instance: "a", Version: "1", ShutdownTimeout: 5 * time.Second, Patterns: []Pattern{prefixed("job")}})
 			something(t, tel.Instruments())
 			_, span := tel.TracerProvider().Tracer(tracing.Scope).Start(t.Context(), "acquire")
 			span.End()
@@ -394,8 +394,11 @@ func TestDeadCollectorHoldsNobodyUp(t *testing.T) {
 			tel := setUp(t, Config{ShutdownTimeout: bound})
 			_, span := tel.TracerProvider().Tracer(tracing.Scope).Start(t.Context(), "acquire")
 			span.End()
+			var flushing sync.WaitGroup
+			flushing.Go(tel.FlushSpans)
 			begin := time.Now()
 			err := tel.Shutdown(t.Context())
+			flushing.Wait()
 			took := time.Since(begin)
 			t.Logf("bound %v, took %v", bound, took)
 			if err == nil {

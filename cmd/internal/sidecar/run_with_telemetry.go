@@ -36,6 +36,7 @@ func runWithTelemetry(ctx context.Context, opt daemon.Options, auditLog string) 
 			opt.Log.Warn("could not flush telemetry at shutdown", "error", err)
 		}
 	}()
+	defer context.AfterFunc(ctx, tel.FlushSpans)()
 	if err := tel.Libraries(); err != nil {
 		opt.Log.Warn("cannot serve the metrics of the Raft and Serf libraries", "error", err)
 	}
