@@ -54,6 +54,15 @@ trace ab`
 	}
 }
 
+func TestProcessName(t *testing.T) {
+	const uuid = "00000000-0000-4000-8000-000000000000"
+	for _, c := range []struct{ instance, service, want string }{{"n1", "locks", "n1"}, {"", "shop", "shop"}, {uuid, "shop", "shop"}, {uuid, "raftlock", uuid}} {
+		if got := processName(attributes("service.instance.id", c.instance, "service.name", c.service)); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
 // The spans of the leader may come later, or never.
 func TestSpansThatAreMissing(t *testing.T) {
 	all := slow()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	common "go.opentelemetry.io/proto/otlp/common/v1"
@@ -24,7 +25,7 @@ func Trees(received []*otlp.ResourceSpans) []*Span {
 	var all, tops []*Span
 	byID := map[string]*Span{}
 	for _, from := range received {
-		process := cmp.Or(Attribute(from.GetResource().GetAttributes(), "service.instance.id"), Attribute(from.GetResource().GetAttributes(), "service.name"))
+		process := processName(from.GetResource().GetAttributes())
 		for _, scope := range from.GetScopeSpans() {
 			for _, s := range scope.GetSpans() {
 				id := idOf(s.GetTraceId(), s.GetSpanId())
@@ -44,6 +45,16 @@ func Trees(received []*otlp.ResourceSpans) []*Span {
 		}
 	}
 	return tops
+}
+
+// processName returns an agent's name, which is its instance id. OpenTelemetry gives many applications
+// a random UUID as theirs, and then the service's name says more.
+func processName(resource []*common.KeyValue) string {
+	instance, service := Attribute(resource, "service.instance.id"), Attribute(resource, "service.name")
+	if isUUID := len(instance) == 36 && strings.Count(instance, "-") == 4; isUUID && service != "raftlock" {
+		return cmp.Or(service, instance)
+	}
+	return cmp.Or(instance, service)
 }
 
 func idOf(trace, span []byte) string { return string(trace) + string(span) }
