@@ -3,6 +3,7 @@ package consensus
 import (
 	"io"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -25,8 +26,9 @@ type machine struct {
 
 // Changes is notified of lock changes as entries are applied.
 type Changes interface {
-	// Applied is called with the changes that an entry has made.
-	Applied(index uint64, changes []fsm.Change)
+	// Applied is called with the changes that an entry has made. appended is the wall clock of the
+	// leader that wrote the entry, and is for display only.
+	Applied(index uint64, appended time.Time, changes []fsm.Change)
 	// Restored is called when the state is replaced, as from a snapshot. index is its last applied
 	// entry.
 	Restored(index uint64)
@@ -51,7 +53,7 @@ func (m *machine) Apply(l *raft.Log) any {
 	defer m.mu.Unlock()
 	out := m.state.Apply(l.Index, l.Term, l.Data)
 	if m.changes != nil {
-		m.changes.Applied(l.Index, out.Changes)
+		m.changes.Applied(l.Index, l.AppendedAt, out.Changes)
 	}
 	if m.observe != nil {
 		m.observe(m.state, l, out)

@@ -2131,7 +2131,10 @@ func (x *GetLock) GetOwner() string {
 type WatchLocks struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Return the changes after this position. If unset, return only the current position.
-	After         *Position `protobuf:"bytes,1,opt,name=after,proto3" json:"after,omitempty"`
+	After *Position `protobuf:"bytes,1,opt,name=after,proto3" json:"after,omitempty"`
+	// In place of after: return at once the changes up to and including this position, newest first.
+	// Leaders up to 0.7.0 ignore it.
+	UpTo          *Position `protobuf:"bytes,2,opt,name=up_to,json=upTo,proto3" json:"up_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2169,6 +2172,13 @@ func (*WatchLocks) Descriptor() ([]byte, []int) {
 func (x *WatchLocks) GetAfter() *Position {
 	if x != nil {
 		return x.After
+	}
+	return nil
+}
+
+func (x *WatchLocks) GetUpTo() *Position {
+	if x != nil {
+		return x.UpTo
 	}
 	return nil
 }
@@ -2236,9 +2246,12 @@ type LockChanges struct {
 	Missed bool `protobuf:"varint,3,opt,name=missed,proto3" json:"missed,omitempty"`
 	// The last entry of the log that the leader has applied. It may have changed no lock. Set only if
 	// the request has no position.
-	Applied       uint64 `protobuf:"varint,4,opt,name=applied,proto3" json:"applied,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Applied uint64 `protobuf:"varint,4,opt,name=applied,proto3" json:"applied,omitempty"`
+	// Set in each answer to up_to: the changes are complete after this time. position is then the next
+	// up_to, or unset if no older change is left. missed means that none up to up_to is left.
+	SinceUnixNanos *int64 `protobuf:"varint,5,opt,name=since_unix_nanos,json=sinceUnixNanos,proto3,oneof" json:"since_unix_nanos,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *LockChanges) Reset() {
@@ -2299,6 +2312,13 @@ func (x *LockChanges) GetApplied() uint64 {
 	return 0
 }
 
+func (x *LockChanges) GetSinceUnixNanos() int64 {
+	if x != nil && x.SinceUnixNanos != nil {
+		return *x.SinceUnixNanos
+	}
+	return 0
+}
+
 type LockChange struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Position *Position              `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
@@ -2308,7 +2328,10 @@ type LockChange struct {
 	// For WHAT_FREED: why the hold ended.
 	Gone command.Gone `protobuf:"varint,5,opt,name=gone,proto3,enum=raftlock.command.v1.Gone" json:"gone,omitempty"`
 	// For WHAT_FREED: why the session ended, if that freed the lock.
-	Ended         command.EndReason `protobuf:"varint,6,opt,name=ended,proto3,enum=raftlock.command.v1.EndReason" json:"ended,omitempty"`
+	Ended command.EndReason `protobuf:"varint,6,opt,name=ended,proto3,enum=raftlock.command.v1.EndReason" json:"ended,omitempty"`
+	// Only in answers to up_to: when a leader appended the entry, and the holder's user.
+	UnixNanos     int64  `protobuf:"varint,7,opt,name=unix_nanos,json=unixNanos,proto3" json:"unix_nanos,omitempty"`
+	Identity      string `protobuf:"bytes,8,opt,name=identity,proto3" json:"identity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2383,6 +2406,20 @@ func (x *LockChange) GetEnded() command.EndReason {
 		return x.Ended
 	}
 	return command.EndReason(0)
+}
+
+func (x *LockChange) GetUnixNanos() int64 {
+	if x != nil {
+		return x.UnixNanos
+	}
+	return 0
+}
+
+func (x *LockChange) GetIdentity() string {
+	if x != nil {
+		return x.Identity
+	}
+	return ""
 }
 
 type ListLocks struct {
@@ -6090,18 +6127,21 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x06people\x18\x02 \x01(\bR\x06people\x12\x14\n" +
 	"\x05brief\x18\x03 \x01(\bR\x05brief\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x14\n" +
-	"\x05owner\x18\x05 \x01(\tR\x05owner\">\n" +
+	"\x05owner\x18\x05 \x01(\tR\x05owner\"o\n" +
 	"\n" +
 	"WatchLocks\x120\n" +
-	"\x05after\x18\x01 \x01(\v2\x1a.raftlock.link.v1.PositionR\x05after\"8\n" +
+	"\x05after\x18\x01 \x01(\v2\x1a.raftlock.link.v1.PositionR\x05after\x12/\n" +
+	"\x05up_to\x18\x02 \x01(\v2\x1a.raftlock.link.v1.PositionR\x04upTo\"8\n" +
 	"\bPosition\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xaf\x01\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xf3\x01\n" +
 	"\vLockChanges\x126\n" +
 	"\achanges\x18\x01 \x03(\v2\x1c.raftlock.link.v1.LockChangeR\achanges\x126\n" +
 	"\bposition\x18\x02 \x01(\v2\x1a.raftlock.link.v1.PositionR\bposition\x12\x16\n" +
 	"\x06missed\x18\x03 \x01(\bR\x06missed\x12\x18\n" +
-	"\aapplied\x18\x04 \x01(\x04R\aapplied\"\xc1\x03\n" +
+	"\aapplied\x18\x04 \x01(\x04R\aapplied\x12-\n" +
+	"\x10since_unix_nanos\x18\x05 \x01(\x03H\x00R\x0esinceUnixNanos\x88\x01\x01B\x13\n" +
+	"\x11_since_unix_nanos\"\xfc\x03\n" +
 	"\n" +
 	"LockChange\x126\n" +
 	"\bposition\x18\x01 \x01(\v2\x1a.raftlock.link.v1.PositionR\bposition\x125\n" +
@@ -6109,7 +6149,10 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x04lock\x18\x03 \x01(\tR\x04lock\x123\n" +
 	"\x06holder\x18\x04 \x01(\v2\x1b.raftlock.command.v1.HolderR\x06holder\x12-\n" +
 	"\x04gone\x18\x05 \x01(\x0e2\x19.raftlock.command.v1.GoneR\x04gone\x124\n" +
-	"\x05ended\x18\x06 \x01(\x0e2\x1e.raftlock.command.v1.EndReasonR\x05ended\"\x95\x01\n" +
+	"\x05ended\x18\x06 \x01(\x0e2\x1e.raftlock.command.v1.EndReasonR\x05ended\x12\x1d\n" +
+	"\n" +
+	"unix_nanos\x18\a \x01(\x03R\tunixNanos\x12\x1a\n" +
+	"\bidentity\x18\b \x01(\tR\bidentity\"\x95\x01\n" +
 	"\x04What\x12\x14\n" +
 	"\x10WHAT_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -6568,84 +6611,85 @@ var file_link_linkpb_link_proto_depIdxs = []int32{
 	26, // 21: raftlock.link.v1.Query.watch:type_name -> raftlock.link.v1.WatchLocks
 	16, // 22: raftlock.link.v1.Query.tenant:type_name -> raftlock.link.v1.GetTenant
 	27, // 23: raftlock.link.v1.WatchLocks.after:type_name -> raftlock.link.v1.Position
-	29, // 24: raftlock.link.v1.LockChanges.changes:type_name -> raftlock.link.v1.LockChange
-	27, // 25: raftlock.link.v1.LockChanges.position:type_name -> raftlock.link.v1.Position
-	27, // 26: raftlock.link.v1.LockChange.position:type_name -> raftlock.link.v1.Position
-	3,  // 27: raftlock.link.v1.LockChange.what:type_name -> raftlock.link.v1.LockChange.What
-	70, // 28: raftlock.link.v1.LockChange.holder:type_name -> raftlock.command.v1.Holder
-	71, // 29: raftlock.link.v1.LockChange.gone:type_name -> raftlock.command.v1.Gone
-	72, // 30: raftlock.link.v1.LockChange.ended:type_name -> raftlock.command.v1.EndReason
-	73, // 31: raftlock.link.v1.ListLocks.metadata:type_name -> raftlock.command.v1.Pair
-	33, // 32: raftlock.link.v1.Down.beat:type_name -> raftlock.link.v1.BeatAnswer
-	34, // 33: raftlock.link.v1.Down.proposed:type_name -> raftlock.link.v1.Proposed
-	35, // 34: raftlock.link.v1.Down.notice:type_name -> raftlock.link.v1.Notice
-	36, // 35: raftlock.link.v1.Down.query:type_name -> raftlock.link.v1.QueryAnswer
-	0,  // 36: raftlock.link.v1.BeatAnswer.membership:type_name -> raftlock.link.v1.Membership
-	4,  // 37: raftlock.link.v1.Proposed.outcome:type_name -> raftlock.link.v1.Proposed.Outcome
-	74, // 38: raftlock.link.v1.Proposed.result:type_name -> raftlock.command.v1.Result
-	23, // 39: raftlock.link.v1.Proposed.holder:type_name -> raftlock.link.v1.Trace
-	70, // 40: raftlock.link.v1.Proposed.held_by:type_name -> raftlock.command.v1.Holder
-	75, // 41: raftlock.link.v1.Notice.standing:type_name -> raftlock.command.v1.Standing
-	72, // 42: raftlock.link.v1.Notice.ended:type_name -> raftlock.command.v1.EndReason
-	39, // 43: raftlock.link.v1.QueryAnswer.locks:type_name -> raftlock.link.v1.LockInfo
-	38, // 44: raftlock.link.v1.QueryAnswer.sessions:type_name -> raftlock.link.v1.SessionInfo
-	28, // 45: raftlock.link.v1.QueryAnswer.changes:type_name -> raftlock.link.v1.LockChanges
-	37, // 46: raftlock.link.v1.QueryAnswer.counts:type_name -> raftlock.link.v1.LockCounts
-	15, // 47: raftlock.link.v1.QueryAnswer.tenant:type_name -> raftlock.link.v1.TenantUse
-	76, // 48: raftlock.link.v1.QueryAnswer.refusal:type_name -> raftlock.command.v1.Code
-	77, // 49: raftlock.link.v1.SessionInfo.processes:type_name -> raftlock.command.v1.Process
-	70, // 50: raftlock.link.v1.LockInfo.holder:type_name -> raftlock.command.v1.Holder
-	73, // 51: raftlock.link.v1.LockInfo.metadata:type_name -> raftlock.command.v1.Pair
-	40, // 52: raftlock.link.v1.LockInfo.held_by:type_name -> raftlock.link.v1.LockHolder
-	41, // 53: raftlock.link.v1.LockInfo.queue:type_name -> raftlock.link.v1.LockWaiter
-	70, // 54: raftlock.link.v1.LockHolder.holder:type_name -> raftlock.command.v1.Holder
-	70, // 55: raftlock.link.v1.LockWaiter.waiter:type_name -> raftlock.command.v1.Holder
-	50, // 56: raftlock.link.v1.Question.term:type_name -> raftlock.link.v1.Term
-	59, // 57: raftlock.link.v1.Question.founding:type_name -> raftlock.link.v1.Founding
-	52, // 58: raftlock.link.v1.Question.members:type_name -> raftlock.link.v1.Members
-	24, // 59: raftlock.link.v1.Question.read:type_name -> raftlock.link.v1.Query
-	43, // 60: raftlock.link.v1.Question.order:type_name -> raftlock.link.v1.Order
-	46, // 61: raftlock.link.v1.Question.recovery:type_name -> raftlock.link.v1.Recovery
-	44, // 62: raftlock.link.v1.Order.transfer:type_name -> raftlock.link.v1.Transfer
-	47, // 63: raftlock.link.v1.Recovery.survey:type_name -> raftlock.link.v1.Survey
-	48, // 64: raftlock.link.v1.Recovery.follow:type_name -> raftlock.link.v1.Follow
-	57, // 65: raftlock.link.v1.RecoveryAnswer.term:type_name -> raftlock.link.v1.TermAnswer
-	58, // 66: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
-	58, // 67: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
-	55, // 68: raftlock.link.v1.Term.candidate_members:type_name -> raftlock.link.v1.RaftServer
-	51, // 69: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
-	55, // 70: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
-	55, // 71: raftlock.link.v1.MembersAnswer.others:type_name -> raftlock.link.v1.RaftServer
-	15, // 72: raftlock.link.v1.MembersAnswer.tenants:type_name -> raftlock.link.v1.TenantUse
-	54, // 73: raftlock.link.v1.MembersAnswer.tenant_links:type_name -> raftlock.link.v1.TenantLink
-	21, // 74: raftlock.link.v1.MembersAnswer.tenant_problems:type_name -> raftlock.link.v1.TenantProblem
-	19, // 75: raftlock.link.v1.RaftServer.vitals:type_name -> raftlock.link.v1.Vitals
-	57, // 76: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
-	66, // 77: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
-	53, // 78: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
-	36, // 79: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
-	45, // 80: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
-	49, // 81: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
-	1,  // 82: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
-	58, // 83: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
-	62, // 84: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
-	63, // 85: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
-	64, // 86: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
-	65, // 87: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
-	61, // 88: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
-	60, // 89: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
-	5,  // 90: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
-	8,  // 91: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
-	42, // 92: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
-	6,  // 93: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
-	10, // 94: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
-	56, // 95: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
-	7,  // 96: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
-	94, // [94:97] is the sub-list for method output_type
-	91, // [91:94] is the sub-list for method input_type
-	91, // [91:91] is the sub-list for extension type_name
-	91, // [91:91] is the sub-list for extension extendee
-	0,  // [0:91] is the sub-list for field type_name
+	27, // 24: raftlock.link.v1.WatchLocks.up_to:type_name -> raftlock.link.v1.Position
+	29, // 25: raftlock.link.v1.LockChanges.changes:type_name -> raftlock.link.v1.LockChange
+	27, // 26: raftlock.link.v1.LockChanges.position:type_name -> raftlock.link.v1.Position
+	27, // 27: raftlock.link.v1.LockChange.position:type_name -> raftlock.link.v1.Position
+	3,  // 28: raftlock.link.v1.LockChange.what:type_name -> raftlock.link.v1.LockChange.What
+	70, // 29: raftlock.link.v1.LockChange.holder:type_name -> raftlock.command.v1.Holder
+	71, // 30: raftlock.link.v1.LockChange.gone:type_name -> raftlock.command.v1.Gone
+	72, // 31: raftlock.link.v1.LockChange.ended:type_name -> raftlock.command.v1.EndReason
+	73, // 32: raftlock.link.v1.ListLocks.metadata:type_name -> raftlock.command.v1.Pair
+	33, // 33: raftlock.link.v1.Down.beat:type_name -> raftlock.link.v1.BeatAnswer
+	34, // 34: raftlock.link.v1.Down.proposed:type_name -> raftlock.link.v1.Proposed
+	35, // 35: raftlock.link.v1.Down.notice:type_name -> raftlock.link.v1.Notice
+	36, // 36: raftlock.link.v1.Down.query:type_name -> raftlock.link.v1.QueryAnswer
+	0,  // 37: raftlock.link.v1.BeatAnswer.membership:type_name -> raftlock.link.v1.Membership
+	4,  // 38: raftlock.link.v1.Proposed.outcome:type_name -> raftlock.link.v1.Proposed.Outcome
+	74, // 39: raftlock.link.v1.Proposed.result:type_name -> raftlock.command.v1.Result
+	23, // 40: raftlock.link.v1.Proposed.holder:type_name -> raftlock.link.v1.Trace
+	70, // 41: raftlock.link.v1.Proposed.held_by:type_name -> raftlock.command.v1.Holder
+	75, // 42: raftlock.link.v1.Notice.standing:type_name -> raftlock.command.v1.Standing
+	72, // 43: raftlock.link.v1.Notice.ended:type_name -> raftlock.command.v1.EndReason
+	39, // 44: raftlock.link.v1.QueryAnswer.locks:type_name -> raftlock.link.v1.LockInfo
+	38, // 45: raftlock.link.v1.QueryAnswer.sessions:type_name -> raftlock.link.v1.SessionInfo
+	28, // 46: raftlock.link.v1.QueryAnswer.changes:type_name -> raftlock.link.v1.LockChanges
+	37, // 47: raftlock.link.v1.QueryAnswer.counts:type_name -> raftlock.link.v1.LockCounts
+	15, // 48: raftlock.link.v1.QueryAnswer.tenant:type_name -> raftlock.link.v1.TenantUse
+	76, // 49: raftlock.link.v1.QueryAnswer.refusal:type_name -> raftlock.command.v1.Code
+	77, // 50: raftlock.link.v1.SessionInfo.processes:type_name -> raftlock.command.v1.Process
+	70, // 51: raftlock.link.v1.LockInfo.holder:type_name -> raftlock.command.v1.Holder
+	73, // 52: raftlock.link.v1.LockInfo.metadata:type_name -> raftlock.command.v1.Pair
+	40, // 53: raftlock.link.v1.LockInfo.held_by:type_name -> raftlock.link.v1.LockHolder
+	41, // 54: raftlock.link.v1.LockInfo.queue:type_name -> raftlock.link.v1.LockWaiter
+	70, // 55: raftlock.link.v1.LockHolder.holder:type_name -> raftlock.command.v1.Holder
+	70, // 56: raftlock.link.v1.LockWaiter.waiter:type_name -> raftlock.command.v1.Holder
+	50, // 57: raftlock.link.v1.Question.term:type_name -> raftlock.link.v1.Term
+	59, // 58: raftlock.link.v1.Question.founding:type_name -> raftlock.link.v1.Founding
+	52, // 59: raftlock.link.v1.Question.members:type_name -> raftlock.link.v1.Members
+	24, // 60: raftlock.link.v1.Question.read:type_name -> raftlock.link.v1.Query
+	43, // 61: raftlock.link.v1.Question.order:type_name -> raftlock.link.v1.Order
+	46, // 62: raftlock.link.v1.Question.recovery:type_name -> raftlock.link.v1.Recovery
+	44, // 63: raftlock.link.v1.Order.transfer:type_name -> raftlock.link.v1.Transfer
+	47, // 64: raftlock.link.v1.Recovery.survey:type_name -> raftlock.link.v1.Survey
+	48, // 65: raftlock.link.v1.Recovery.follow:type_name -> raftlock.link.v1.Follow
+	57, // 66: raftlock.link.v1.RecoveryAnswer.term:type_name -> raftlock.link.v1.TermAnswer
+	58, // 67: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
+	58, // 68: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
+	55, // 69: raftlock.link.v1.Term.candidate_members:type_name -> raftlock.link.v1.RaftServer
+	51, // 70: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
+	55, // 71: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
+	55, // 72: raftlock.link.v1.MembersAnswer.others:type_name -> raftlock.link.v1.RaftServer
+	15, // 73: raftlock.link.v1.MembersAnswer.tenants:type_name -> raftlock.link.v1.TenantUse
+	54, // 74: raftlock.link.v1.MembersAnswer.tenant_links:type_name -> raftlock.link.v1.TenantLink
+	21, // 75: raftlock.link.v1.MembersAnswer.tenant_problems:type_name -> raftlock.link.v1.TenantProblem
+	19, // 76: raftlock.link.v1.RaftServer.vitals:type_name -> raftlock.link.v1.Vitals
+	57, // 77: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
+	66, // 78: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
+	53, // 79: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
+	36, // 80: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
+	45, // 81: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
+	49, // 82: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
+	1,  // 83: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
+	58, // 84: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
+	62, // 85: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
+	63, // 86: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
+	64, // 87: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
+	65, // 88: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
+	61, // 89: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
+	60, // 90: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
+	5,  // 91: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
+	8,  // 92: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
+	42, // 93: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
+	6,  // 94: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
+	10, // 95: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
+	56, // 96: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
+	7,  // 97: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
+	95, // [95:98] is the sub-list for method output_type
+	92, // [92:95] is the sub-list for method input_type
+	92, // [92:92] is the sub-list for extension type_name
+	92, // [92:92] is the sub-list for extension extendee
+	0,  // [0:92] is the sub-list for field type_name
 }
 
 func init() { file_link_linkpb_link_proto_init() }
@@ -6671,6 +6715,7 @@ func file_link_linkpb_link_proto_init() {
 		(*Query_Watch)(nil),
 		(*Query_Tenant)(nil),
 	}
+	file_link_linkpb_link_proto_msgTypes[22].OneofWrappers = []any{}
 	file_link_linkpb_link_proto_msgTypes[26].OneofWrappers = []any{
 		(*Down_Beat)(nil),
 		(*Down_Proposed)(nil),

@@ -39,7 +39,7 @@ func (s *Sidecar) read(q *linkpb.Query) bool {
 		s.answer(&linkpb.QueryAnswer{Id: q.Id, Ok: true, Tenant: s.guard.Use(s.tenant)})
 	case q.GetWatch() != nil:
 		slots := s.watches
-		if q.GetWatch().After == nil {
+		if q.GetWatch().After == nil && q.GetWatch().UpTo == nil {
 			slots = s.peeks
 		}
 		s.startRead(q, slots, func() {

@@ -37,7 +37,7 @@ var decisions = []struct{ why, fields string }{
 		"Acquire: try priority metadata; Pair: key value; Terms: mode permits least_nanos; PlainAcquire: owner ttl_nanos request_id priority metadata;" +
 			"PlainRenew: owner token ttl_nanos; PlainRelease: owner token; PlainCancel: owner request_id; Revoke: token now; Reclaim: holder token how reason until"},
 	{"concerns only this link, and is paced",
-		"Beat: number except; Propose: id trace since again; Trace: traceparent tracestate; Query: id stale upkeep; GetLock: people brief token owner; WatchLocks: after;" +
+		"Beat: number except; Propose: id trace since again; Trace: traceparent tracestate; Query: id stale upkeep; GetLock: people brief token owner; WatchLocks: after up_to;" +
 			"ListLocks: pattern owner contested metadata after limit people; ListSessions: not_incarnation after limit"},
 
 	{"the tenant may know the cluster's leader, and its own entry",
@@ -46,7 +46,7 @@ var decisions = []struct{ why, fields string }{
 	{"hidden, with all that it contains", "BeatAnswer: applied membership mark awaits behind; QueryAnswer: counts"},
 	{"hidden if the lock is foreign", "LockHolder: waits_for waits_for_owner"},
 	{"hidden if the holder or waiter is foreign", "Proposed: holder_pid; LockHolder: pid; LockWaiter: pid command"},
-	{"shows only how busy the cluster is", "BeatAnswer: links; Proposed: applied replication_nanos queued_nanos; QueryAnswer: index next_session; LockChanges: position missed applied; Position: index number; LockWaiter: arrival"},
+	{"shows only how busy the cluster is", "BeatAnswer: links; Proposed: applied replication_nanos queued_nanos; QueryAnswer: index next_session; LockChanges: position missed applied since_unix_nanos; Position: index number; LockWaiter: arrival"},
 	{"about the tenant's own request or session",
 		"Down: beat proposed notice query; BeatAnswer: number; Proposed: id outcome result confirmed holds; Answered: seq result;" +
 			"Result: code detail attachment incarnation ttl_nanos standings answered renewed processes limit;" +
@@ -54,7 +54,7 @@ var decisions = []struct{ why, fields string }{
 			"QueryAnswer: id ok detail stale sessions tenant refusal; SessionInfo: session attachment incarnation lease_on_exit processes"},
 	{"about a lock within the prefixes",
 		"Proposed: holder held_by holder_command; Result: holder; Holder: session owner agent token mode permit; QueryAnswer: locks next changes; LockChanges: changes;" +
-			"LockChange: position what lock holder gone ended; LockHolder: holder process lease_left_nanos held_nanos held_at_least_nanos identity;" +
+			"LockChange: position what lock holder gone ended unix_nanos identity; LockHolder: holder process lease_left_nanos held_nanos held_at_least_nanos identity;" +
 			"LockInfo: lock holder revoked waiters metadata ttl_nanos lease_left_nanos identity holders kept_nanos held_by queue;" +
 			"LockWaiter: waiter priority expected_wait_nanos identity waited_nanos"},
 }

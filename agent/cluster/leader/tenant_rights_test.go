@@ -206,7 +206,7 @@ func TestTenantsChangesOutliveItsLinks(t *testing.T) {
 		begin := first.ask(watchAfter(nil)).Changes.Position
 		first.Close()
 		host.ok(host.plain("shop/x"))
-		v.changes.Applied(v.node.AppliedIndex()+1, make([]fsm.Change, 20_000)) // these push it out of all changes
+		v.changes.Applied(v.node.AppliedIndex()+1, time.Now(), make([]fsm.Change, 20_000)) // these push it out of all changes
 		if got := v.connect(tenant("shop"), "b").ask(watchAfter(begin)).Changes; got.Missed || len(got.Changes) != 1 {
 			t.Errorf("got %v", got)
 		}

@@ -18,7 +18,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// Watch streams the changes of some locks until the caller hangs up.
+// Watch streams the changes of some locks until the caller hangs up, or else their history.
 func (s *API) Watch(q *api.WatchRequest, to grpc.ServerStreamingServer[api.WatchResponse]) error {
 	ctx := to.Context()
 	leave, err := s.enter(ctx, lastingRequest(""), reads)
@@ -33,7 +33,7 @@ func (s *API) Watch(q *api.WatchRequest, to grpc.ServerStreamingServer[api.Watch
 		return refused(api.Reason_REASON_INVALID, fmt.Sprintf("pattern and prefix must each have at most %d bytes, got %d and %d", command.NameBytesMax, len(q.Pattern), len(q.Prefix)))
 	}
 	var after *watch.Position
-	if q.After != nil {
+	if q.After != nil && !q.History {
 		after = &watch.Position{Index: q.After.Index, Number: q.After.Number}
 	}
 	opening, opened := bounded(ctx)
@@ -44,6 +44,12 @@ func (s *API) Watch(q *api.WatchRequest, to grpc.ServerStreamingServer[api.Watch
 	}
 	defer r.Close()
 	w := &watcher{s: s, q: q, to: to, reader: r}
+	if q.History {
+		if err := w.history(ctx); err != nil {
+			return s.watchRefusal(err)
+		}
+		return nil
+	}
 	err = w.run(ctx, after == nil)
 	if ctx.Err() != nil {
 		return nil // the caller has hung up
@@ -128,6 +134,9 @@ func (w *watcher) begin(ctx context.Context) (missed bool, err error) {
 			return missed, err
 		}
 	}
+	if w.q.History {
+		return false, nil
+	}
 	return false, w.to.Send(&api.WatchResponse{Position: position(w.reader.At())})
 }
 
@@ -136,6 +145,9 @@ func (w *watcher) sendPage(ctx context.Context, page *linkpb.QueryAnswer) error 
 	size := pageBytes(page)
 	w.s.countMemory(ctx, size)
 	defer w.s.countMemory(ctx, -size)
+	if w.q.History {
+		nameAgents(page.Locks)
+	}
 	for _, out := range begins(page.Locks) {
 		if err := w.to.Send(out); err != nil {
 			return err

@@ -37,6 +37,8 @@ type changing struct {
 	replica *watch.Replica
 	link    context.Context // ends with the test
 	old     bool            // the leader runs an older release
+	// noHistory: the leader has watches, but ignores WatchLocks.UpTo.
+	noHistory bool
 
 	mu    sync.Mutex // guards the rest
 	index uint64
@@ -83,7 +85,7 @@ func (a *changing) change(kind fsm.ChangeKind, locks []string) {
 		if kind == fsm.ChangeFreed {
 			delete(a.held, l)
 		}
-		a.replica.Applied(a.index, []fsm.Change{c})
+		a.replica.Applied(a.index, time.Unix(int64(a.index), 0), []fsm.Change{c})
 	}
 }
 
@@ -93,6 +95,9 @@ func (a *changing) Send(f *link.Up) {
 	go func() {
 		answer := &linkpb.QueryAnswer{Ok: true}
 		if w := q.GetWatch(); w != nil && !a.old {
+			if a.noHistory {
+				w.UpTo = nil
+			}
 			answer.Changes = a.replica.Answer(a.link, w)
 		} else if q.GetList() != nil {
 			answer = a.list(q.GetList())

@@ -7,5 +7,7 @@
 // on the host is watching, and buffers the changes. Each watcher reads that buffer at its own
 // speed. A watcher that falls behind the buffer is told so, and must list the current holds again.
 //
+// A replica also keeps the time of each change, and can be read backwards, for "raftlock history".
+//
 // Goroutines: a Hub has one while anybody watches. Close ends it and waits for it.
 package watch

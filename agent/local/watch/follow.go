@@ -7,14 +7,14 @@ import (
 )
 
 // follower gets the changes of each applied entry. It must not block, or keep the slice.
-type follower func(index uint64, changes []fsm.Change)
+type follower func(index uint64, unixNanos int64, changes []fsm.Change)
 
 // Follow calls f for each entry that is applied until stop is called. f runs with the state
 // machine's mutex held, so it must not block.
 func (r *Replica) Follow(f func(index uint64, changes []fsm.Change)) (stop func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.follow(f)
+	return r.follow(func(index uint64, _ int64, changes []fsm.Change) { f(index, changes) })
 }
 
 func (r *Replica) follow(f follower) (stop func()) {
@@ -33,28 +33,29 @@ func (r *Replica) Only(has func(lock string) bool) (part *Replica, stop func()) 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	part = NewReplica()
-	add := func(index uint64, changes []fsm.Change) {
+	add := func(index uint64, unixNanos int64, changes []fsm.Change) {
 		var own []fsm.Change
 		for _, c := range changes {
 			if has(c.Lock) {
 				own = append(own, c)
 			}
 		}
-		part.Applied(index, own)
+		part.add(index, unixNanos, own)
 	}
 
 	r.log.mu.Lock()
-	from := r.log.from
+	from, since := r.log.from, r.log.since
 	if from.Number > 0 { // the first changes of this entry are gone, so the others cannot be numbered
 		from = Position{Index: from.Index + 1}
 	}
 	past := r.log.after(from, math.MaxInt)
 	r.log.mu.Unlock()
 	part.log.Restart(from)
+	part.log.since = since
 	var entry []fsm.Change
 	for i, c := range past {
 		if entry = append(entry, c.change); i+1 == len(past) || past[i+1].at.Index != c.at.Index {
-			add(c.at.Index, entry)
+			add(c.at.Index, c.time, entry)
 			entry = entry[:0]
 		}
 	}

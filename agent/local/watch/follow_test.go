@@ -3,6 +3,7 @@ package watch
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -18,7 +19,7 @@ func TestPartsAgree(t *testing.T) {
 	defer stop()
 	const entries = logMax/3 + 10
 	for index := range uint64(entries) {
-		all.Applied(index+1, []fsm.Change{{Lock: "a1"}, {Lock: "b"}, {Lock: "a2"}})
+		all.Applied(index+1, time.Now(), []fsm.Change{{Lock: "a1"}, {Lock: "b"}, {Lock: "a2"}})
 	}
 	late, stop := all.Only(has)
 	stop()
@@ -32,7 +33,7 @@ func TestPartsAgree(t *testing.T) {
 			t.Fatalf("after entry %d: got %v, want %v", index, got.Changes[0], want.Changes[0])
 		}
 	}
-	all.Applied(entries+1, []fsm.Change{{Lock: "a"}})
+	all.Applied(entries+1, time.Now(), []fsm.Change{{Lock: "a"}})
 	if missed != 11 || early.Index() != entries+1 || late.Index() != entries {
 		t.Errorf("%d missed; the parts are at %d and %d", missed, early.Index(), late.Index())
 	}

@@ -134,7 +134,7 @@ func (h *Hub) follow(ctx context.Context, ready chan struct{}) {
 			log = newChangeLog[*linkpb.LockChange](PositionOf(at))
 			h.replace(former, log, nil)
 		default:
-			log.Add(changes.Changes, func(i int) Position { return PositionOf(changes.Changes[i].Position) })
+			log.Add(changes.Changes, 0, func(i int) Position { return PositionOf(changes.Changes[i].Position) })
 		}
 	}
 }

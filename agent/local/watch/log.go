@@ -38,14 +38,17 @@ type changeLog[C any] struct {
 	start   int
 	// The buffer has every change after from. last is the position of the newest change.
 	from, last Position
-	more       chan struct{} // closed when something is added
-	successor  *changeLog[C] // set by end; if it is nil then, err says why
-	err        error
+	// since is the time after which the buffer has every change. It is 0 until Add is called.
+	since     int64
+	more      chan struct{} // closed when something is added
+	successor *changeLog[C] // set by end; if it is nil then, err says why
+	err       error
 }
 
-// placed is a change and its position.
+// placed is a change, its position, and its time in Unix nanoseconds. A Hub keeps no times.
 type placed[C any] struct {
 	at     Position
+	time   int64
 	change C
 }
 
@@ -54,21 +57,24 @@ func newChangeLog[C any](from Position) *changeLog[C] {
 	return &changeLog[C]{from: from, last: from, more: make(chan struct{})}
 }
 
-// Add appends changes. at(i) returns the position of changes[i].
-func (l *changeLog[C]) Add(changes []C, at func(i int) Position) {
+// Add appends the changes that were made at a time. at(i) returns the position of changes[i].
+func (l *changeLog[C]) Add(changes []C, time int64, at func(i int) Position) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.since == 0 {
+		l.since = time
+	}
 	if len(changes) == 0 {
 		return
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	for i, c := range changes {
 		l.last = at(i)
 		if len(l.changes) < logMax {
-			l.changes = append(l.changes, placed[C]{l.last, c})
+			l.changes = append(l.changes, placed[C]{l.last, time, c})
 			continue
 		}
-		l.from = l.changes[l.start].at
-		l.changes[l.start] = placed[C]{l.last, c}
+		l.from, l.since = l.changes[l.start].at, l.changes[l.start].time
+		l.changes[l.start] = placed[C]{l.last, time, c}
 		l.start = (l.start + 1) % logMax
 	}
 	l.wake()
@@ -78,7 +84,7 @@ func (l *changeLog[C]) Add(changes []C, at func(i int) Position) {
 func (l *changeLog[C]) Restart(from Position) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.changes, l.start, l.from, l.last = nil, 0, from, from
+	l.changes, l.start, l.from, l.last, l.since = nil, 0, from, from, 0
 	l.wake()
 }
 

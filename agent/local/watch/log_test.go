@@ -39,7 +39,7 @@ func TestHubGoesOnAtTheNextLeader(t *testing.T) {
 		defer hub.Close()
 		apply := func(index uint64, locks ...string) {
 			for _, r := range replicas {
-				r.Applied(index, taken(locks...))
+				r.Applied(index, time.Now(), taken(locks...))
 			}
 		}
 		apply(7, "a")
@@ -91,13 +91,13 @@ func TestSlowWatcherIsTold(t *testing.T) {
 		}
 		defer r.Close()
 		for i := range uint64(logMax + 2) {
-			replica.Applied(i+1, taken("a"))
+			replica.Applied(i+1, time.Now(), taken("a"))
 		}
 		synctest.Wait()
 		if _, missed, err := r.Next(t.Context()); !missed || err != nil {
 			t.Fatal("the watcher was not told that it missed changes", err)
 		}
-		replica.Applied(logMax+9, taken("b"))
+		replica.Applied(logMax+9, time.Now(), taken("b"))
 		if changes, missed, err := r.Next(t.Context()); names(changes) != "b" || missed || err != nil {
 			t.Error(names(changes), missed, err)
 		}
@@ -158,14 +158,14 @@ func TestHistoryThatWasGivenUp(t *testing.T) {
 			return &linkpb.QueryAnswer{Ok: true, Changes: leader.Load().Answer(ctx, q.GetWatch())}, nil
 		})
 		defer hub.Close()
-		recovered.Applied(5, taken("a"))
-		former.Applied(5, taken("a"))
+		recovered.Applied(5, time.Now(), taken("a"))
+		former.Applied(5, time.Now(), taken("a"))
 		r, err := hub.Reader(t.Context(), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer r.Close()
-		former.Applied(90, taken("b"))
+		former.Applied(90, time.Now(), taken("b"))
 		if changes, missed, err := r.Next(t.Context()); names(changes) != "b" || missed || err != nil {
 			t.Fatal(names(changes), missed, err)
 		}
@@ -176,7 +176,7 @@ func TestHistoryThatWasGivenUp(t *testing.T) {
 		if _, missed, err := r.Next(soon); !missed || err != nil {
 			t.Fatal("a watcher of the former history was not told", err)
 		}
-		recovered.Applied(6, taken("c"))
+		recovered.Applied(6, time.Now(), taken("c"))
 		if changes, missed, err := r.Next(t.Context()); names(changes) != "c" || missed || err != nil {
 			t.Error(names(changes), missed, err)
 		}
@@ -244,8 +244,8 @@ func TestClosedHubEndsItsReaders(t *testing.T) {
 func TestNothingIsMissedAfterASnapshot(t *testing.T) {
 	first, second := NewReplica(), NewReplica()
 	first.Restored(100)
-	second.Applied(90, []fsm.Change{{Kind: fsm.ChangeTaken, Lock: "a"}})
-	second.Applied(120, nil)
+	second.Applied(90, time.Now(), []fsm.Change{{Kind: fsm.ChangeTaken, Lock: "a"}})
+	second.Applied(120, time.Now(), nil)
 	at := PositionOf(first.Answer(t.Context(), &linkpb.WatchLocks{}).Position)
 	hub := NewHub(func(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, error) {
 		return &linkpb.QueryAnswer{Ok: true, Changes: second.Answer(ctx, q.GetWatch())}, nil
@@ -256,7 +256,7 @@ func TestNothingIsMissedAfterASnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	second.Applied(121, []fsm.Change{{Kind: fsm.ChangeFreed, Lock: "a"}})
+	second.Applied(121, time.Now(), []fsm.Change{{Kind: fsm.ChangeFreed, Lock: "a"}})
 	if changes, missed, err := r.Next(t.Context()); missed || len(changes) != 1 {
 		t.Errorf("%v, missed: %v, %v", changes, missed, err)
 	}

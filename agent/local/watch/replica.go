@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -26,13 +27,21 @@ func NewReplica() *Replica {
 }
 
 // Applied adds the changes that an entry has made.
-func (r *Replica) Applied(index uint64, changes []fsm.Change) {
+func (r *Replica) Applied(index uint64, appended time.Time, changes []fsm.Change) {
+	var unixNanos int64
+	if !appended.IsZero() {
+		unixNanos = appended.UnixNano()
+	}
+	r.add(index, unixNanos, changes)
+}
+
+func (r *Replica) add(index uint64, unixNanos int64, changes []fsm.Change) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.applied.Store(index)
-	r.log.Add(changes, func(i int) Position { return Position{Index: index, Number: uint64(i) + 1} })
+	r.log.Add(changes, unixNanos, func(i int) Position { return Position{Index: index, Number: uint64(i) + 1} })
 	for f := range r.followers {
-		(*f)(index, changes)
+		(*f)(index, unixNanos, changes)
 	}
 }
 
@@ -59,8 +68,11 @@ func (r *Replica) Restored(index uint64) {
 	r.log.Restart(Position{Index: index + 1})
 }
 
-// Answer serves a hub's long poll.
+// Answer serves a hub's long poll, or a page of the history.
 func (r *Replica) Answer(ctx context.Context, q *linkpb.WatchLocks) *linkpb.LockChanges {
+	if q.UpTo != nil {
+		return r.history(PositionOf(q.UpTo))
+	}
 	if q.After == nil {
 		return &linkpb.LockChanges{Applied: r.applied.Load(), Position: r.log.Last().frame()}
 	}

@@ -2150,7 +2150,12 @@ type WatchRequest struct {
 	Prefix  string `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	Pattern string `protobuf:"bytes,2,opt,name=pattern,proto3" json:"pattern,omitempty"`
 	// Resume after this change. Unset: first list the locks that are held now.
-	After         *Position `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
+	After *Position `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
+	// Go back instead of forward: where new changes would follow, send the earlier ones that the leader
+	// still has, newest first, and end. They include the change that after names. No response has a
+	// position; if one does, the agent is 0.7.0 or older, and has ignored this field. Under such a
+	// leader, the call is refused with UNSUPPORTED.
+	History       bool `protobuf:"varint,4,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2204,6 +2209,13 @@ func (x *WatchRequest) GetAfter() *Position {
 		return x.After
 	}
 	return nil
+}
+
+func (x *WatchRequest) GetHistory() bool {
+	if x != nil {
+		return x.History
+	}
+	return false
 }
 
 // Position names a change in the history of the cluster.
@@ -2268,9 +2280,12 @@ type WatchResponse struct {
 	Position *Position `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
 	// Some changes are missing, because the watcher was too slow or its position is too old.
 	// The locks that are held now follow, as at the beginning.
-	Missed        bool `protobuf:"varint,3,opt,name=missed,proto3" json:"missed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Missed bool `protobuf:"varint,3,opt,name=missed,proto3" json:"missed,omitempty"`
+	// Set in the responses that go back (WatchRequest.history): with this one, all changes after this
+	// time have been sent.
+	SinceUnixNanos *int64 `protobuf:"varint,4,opt,name=since_unix_nanos,json=sinceUnixNanos,proto3,oneof" json:"since_unix_nanos,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *WatchResponse) Reset() {
@@ -2324,6 +2339,13 @@ func (x *WatchResponse) GetMissed() bool {
 	return false
 }
 
+func (x *WatchResponse) GetSinceUnixNanos() int64 {
+	if x != nil && x.SinceUnixNanos != nil {
+		return *x.SinceUnixNanos
+	}
+	return 0
+}
+
 // Change is something that happened to a lock.
 type Change struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -2333,7 +2355,10 @@ type Change struct {
 	Mode   Mode                   `protobuf:"varint,4,opt,name=mode,proto3,enum=raftlock.v1.Mode" json:"mode,omitempty"`
 	Reason Reason                 `protobuf:"varint,5,opt,name=reason,proto3,enum=raftlock.v1.Reason" json:"reason,omitempty"`
 	// Unset if the lock was held already at the beginning of the watch.
-	Position      *Position `protobuf:"bytes,6,opt,name=position,proto3" json:"position,omitempty"`
+	Position *Position `protobuf:"bytes,6,opt,name=position,proto3" json:"position,omitempty"`
+	// When it happened, by the clock of the leader of that time. Set only in the responses that go back.
+	// There, WHAT_KEPT has a reason too, and a holder without a session has the agent that took the lock.
+	UnixNanos     int64 `protobuf:"varint,7,opt,name=unix_nanos,json=unixNanos,proto3" json:"unix_nanos,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2408,6 +2433,13 @@ func (x *Change) GetPosition() *Position {
 		return x.Position
 	}
 	return nil
+}
+
+func (x *Change) GetUnixNanos() int64 {
+	if x != nil {
+		return x.UnixNanos
+	}
+	return 0
 }
 
 var File_api_raftlock_v1_read_proto protoreflect.FileDescriptor
@@ -2615,25 +2647,30 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\"(\n" +
 	"\x12CheckTokenResponse\x12\x12\n" +
-	"\x04good\x18\x01 \x01(\bR\x04good\"m\n" +
+	"\x04good\x18\x01 \x01(\bR\x04good\"\x87\x01\n" +
 	"\fWatchRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x18\n" +
 	"\apattern\x18\x02 \x01(\tR\apattern\x12+\n" +
-	"\x05after\x18\x03 \x01(\v2\x15.raftlock.v1.PositionR\x05after\"8\n" +
+	"\x05after\x18\x03 \x01(\v2\x15.raftlock.v1.PositionR\x05after\x12\x18\n" +
+	"\ahistory\x18\x04 \x01(\bR\ahistory\"8\n" +
 	"\bPosition\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\x89\x01\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xcd\x01\n" +
 	"\rWatchResponse\x12-\n" +
 	"\achanges\x18\x01 \x03(\v2\x13.raftlock.v1.ChangeR\achanges\x121\n" +
 	"\bposition\x18\x02 \x01(\v2\x15.raftlock.v1.PositionR\bposition\x12\x16\n" +
-	"\x06missed\x18\x03 \x01(\bR\x06missed\"\x96\x03\n" +
+	"\x06missed\x18\x03 \x01(\bR\x06missed\x12-\n" +
+	"\x10since_unix_nanos\x18\x04 \x01(\x03H\x00R\x0esinceUnixNanos\x88\x01\x01B\x13\n" +
+	"\x11_since_unix_nanos\"\xb5\x03\n" +
 	"\x06Change\x12,\n" +
 	"\x04what\x18\x01 \x01(\x0e2\x18.raftlock.v1.Change.WhatR\x04what\x12\x12\n" +
 	"\x04lock\x18\x02 \x01(\tR\x04lock\x12+\n" +
 	"\x06holder\x18\x03 \x01(\v2\x13.raftlock.v1.HolderR\x06holder\x12%\n" +
 	"\x04mode\x18\x04 \x01(\x0e2\x11.raftlock.v1.ModeR\x04mode\x12+\n" +
 	"\x06reason\x18\x05 \x01(\x0e2\x13.raftlock.v1.ReasonR\x06reason\x121\n" +
-	"\bposition\x18\x06 \x01(\v2\x15.raftlock.v1.PositionR\bposition\"\x95\x01\n" +
+	"\bposition\x18\x06 \x01(\v2\x15.raftlock.v1.PositionR\bposition\x12\x1d\n" +
+	"\n" +
+	"unix_nanos\x18\a \x01(\x03R\tunixNanos\"\x95\x01\n" +
 	"\x04What\x12\x14\n" +
 	"\x10WHAT_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -2748,6 +2785,7 @@ func file_api_raftlock_v1_read_proto_init() {
 	file_api_raftlock_v1_read_proto_msgTypes[7].OneofWrappers = []any{}
 	file_api_raftlock_v1_read_proto_msgTypes[11].OneofWrappers = []any{}
 	file_api_raftlock_v1_read_proto_msgTypes[16].OneofWrappers = []any{}
+	file_api_raftlock_v1_read_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -13,7 +13,7 @@ PROCESS_UNREACHABLE: Process
 PROCESS_UNSPECIFIED: Process
 
 class Change(_message.Message):
-    __slots__ = ["holder", "lock", "mode", "position", "reason", "what"]
+    __slots__ = ["holder", "lock", "mode", "position", "reason", "unix_nanos", "what"]
     class What(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = []
     HOLDER_FIELD_NUMBER: _ClassVar[int]
@@ -21,6 +21,7 @@ class Change(_message.Message):
     MODE_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    UNIX_NANOS_FIELD_NUMBER: _ClassVar[int]
     WHAT_ASKED: Change.What
     WHAT_CONVERTED: Change.What
     WHAT_DESCRIBED: Change.What
@@ -35,8 +36,9 @@ class Change(_message.Message):
     mode: _session_pb2.Mode
     position: Position
     reason: _session_pb2.Reason
+    unix_nanos: int
     what: Change.What
-    def __init__(self, what: _Optional[_Union[Change.What, str]] = ..., lock: _Optional[str] = ..., holder: _Optional[_Union[Holder, _Mapping]] = ..., mode: _Optional[_Union[_session_pb2.Mode, str]] = ..., reason: _Optional[_Union[_session_pb2.Reason, str]] = ..., position: _Optional[_Union[Position, _Mapping]] = ...) -> None: ...
+    def __init__(self, what: _Optional[_Union[Change.What, str]] = ..., lock: _Optional[str] = ..., holder: _Optional[_Union[Holder, _Mapping]] = ..., mode: _Optional[_Union[_session_pb2.Mode, str]] = ..., reason: _Optional[_Union[_session_pb2.Reason, str]] = ..., position: _Optional[_Union[Position, _Mapping]] = ..., unix_nanos: _Optional[int] = ...) -> None: ...
 
 class CheckTokenRequest(_message.Message):
     __slots__ = ["lock", "token"]
@@ -439,24 +441,28 @@ class Waiter(_message.Message):
     def __init__(self, session: _Optional[bytes] = ..., owner: _Optional[str] = ..., agent: _Optional[str] = ..., priority: _Optional[int] = ..., mode: _Optional[_Union[_session_pb2.Mode, str]] = ..., expected_wait_nanos: _Optional[int] = ..., user: _Optional[str] = ..., waited_nanos: _Optional[int] = ..., pid: _Optional[int] = ..., command: _Optional[str] = ...) -> None: ...
 
 class WatchRequest(_message.Message):
-    __slots__ = ["after", "pattern", "prefix"]
+    __slots__ = ["after", "history", "pattern", "prefix"]
     AFTER_FIELD_NUMBER: _ClassVar[int]
+    HISTORY_FIELD_NUMBER: _ClassVar[int]
     PATTERN_FIELD_NUMBER: _ClassVar[int]
     PREFIX_FIELD_NUMBER: _ClassVar[int]
     after: Position
+    history: bool
     pattern: str
     prefix: str
-    def __init__(self, prefix: _Optional[str] = ..., pattern: _Optional[str] = ..., after: _Optional[_Union[Position, _Mapping]] = ...) -> None: ...
+    def __init__(self, prefix: _Optional[str] = ..., pattern: _Optional[str] = ..., after: _Optional[_Union[Position, _Mapping]] = ..., history: bool = ...) -> None: ...
 
 class WatchResponse(_message.Message):
-    __slots__ = ["changes", "missed", "position"]
+    __slots__ = ["changes", "missed", "position", "since_unix_nanos"]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     MISSED_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
+    SINCE_UNIX_NANOS_FIELD_NUMBER: _ClassVar[int]
     changes: _containers.RepeatedCompositeFieldContainer[Change]
     missed: bool
     position: Position
-    def __init__(self, changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., position: _Optional[_Union[Position, _Mapping]] = ..., missed: bool = ...) -> None: ...
+    since_unix_nanos: int
+    def __init__(self, changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., position: _Optional[_Union[Position, _Mapping]] = ..., missed: bool = ..., since_unix_nanos: _Optional[int] = ...) -> None: ...
 
 class Process(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
