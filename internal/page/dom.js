@@ -48,7 +48,7 @@ export function listen(address, { begins, receives, resumes, fails }) {
     if (document.hidden || events) return;
     begins?.();
     events = new EventSource(address);
-    events.onmessage = (message) => receives(JSON.parse(message.data));
+    events.onmessage = (message) => receives(JSON.parse(message.data), message.lastEventId);
     events.onerror = () => {
       fails?.();
       if (events.readyState !== EventSource.CLOSED && resumes?.()) return; // the browser connects again by itself

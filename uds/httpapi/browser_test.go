@@ -46,7 +46,11 @@ func (busy) List(_ context.Context, q *api.ListRequest) (*api.ListResponse, erro
 	}}}, nil
 }
 
-func (b busy) Watch(_ *api.WatchRequest, to api.RaftLock_WatchServer) error {
+func (b busy) Watch(q *api.WatchRequest, to api.RaftLock_WatchServer) error {
+	if q.History {
+		past := []*api.Change{taken(fmt.Sprint("up to ", q.After.Index), 2, 1), taken("oldest", 1, 1)}
+		return to.Send(&api.WatchResponse{Changes: past, SinceUnixNanos: new(noon.UnixNano())})
+	}
 	var all []*api.Change
 	for i := range uint64(locksHeld - 1) {
 		all = append(all, taken(fmt.Sprintf("orders/%05d", i), i+1, 0))
@@ -104,6 +108,8 @@ func TestPageInBrowser(t *testing.T) {
 	b.news <- taken("payroll", locksHeld+1, 2)
 	p.Sees("#events", "payroll: uid:1000 on n1 has it")
 	p.Sees("#locks-title", "10,001")
+	p.Sees("#reach", "What happened before is not known.")
+	p.Until(`[...document.querySelectorAll("#events span")].map((e) => e.textContent.split(":")[0]).join() === "payroll,up to 1,oldest"`)
 
 	// With the keyboard: the first Tab offers to skip to the locks, and the next ones go on from there.
 	p.Press("Tab")
@@ -180,6 +186,9 @@ type outage struct {
 }
 
 func (o outage) Watch(q *api.WatchRequest, to api.RaftLock_WatchServer) error {
+	if q.History {
+		return local(codes.Unimplemented, api.Reason_REASON_UNSUPPORTED, "an older leader")
+	}
 	switch o.tries.Add(1) {
 	case 1:
 		return to.Send(&api.WatchResponse{Changes: []*api.Change{taken("before", 1, 0)}, Position: &api.Position{Index: 7}})
@@ -198,6 +207,7 @@ func TestPageGoesOnAfterAnOutage(t *testing.T) {
 	browser.Needed(t)
 	p := openPage(t, outage{tries: new(atomic.Int32)})
 	p.Sees("#locks", "after 7")
+	p.Sees("#events", "after 7")
 	p.Sees("#locks-title", "Locks that are held: 2")
 }
 

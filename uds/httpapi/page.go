@@ -23,7 +23,7 @@ type Minute struct {
 }
 
 // addPage adds the web page. The page reads locks from the public /events and /locks, and
-// everything else from /page/cluster, which is not a stable API.
+// everything else from /page/cluster and /page/history, which are not a stable API.
 func (h *Handler) addPage() {
 	directory, err := fs.Sub(pageFiles, "page")
 	if err != nil {
@@ -35,6 +35,7 @@ func (h *Handler) addPage() {
 		h.fixed["/page/"+name] = route{http.MethodGet: func(w http.ResponseWriter, r *http.Request) { p.Serve(w, r, name) }}
 	}
 	h.fixed["/page/cluster"] = route{http.MethodGet: h.pageCluster}
+	h.fixed["/page/history"] = route{http.MethodGet: h.pageHistory}
 }
 
 // pageData is the answer of /page/cluster.

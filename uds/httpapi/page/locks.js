@@ -89,9 +89,11 @@ function fillRow(row, hold, i) {
   write(since, hold.since ? dayOrTime(hold.since) : `before ${clock(opened).slice(0, 5)}`);
 }
 
+const day = (date) => date.toLocaleDateString([], { day: 'numeric', month: 'short' });
+
 function dayOrTime(date) {
   const recent = Date.now() - date < 20 * 3600 * 1000;
-  return recent ? clock(date) : date.toLocaleDateString([], { day: 'numeric', month: 'short' });
+  return recent ? clock(date) : day(date);
 }
 
 // Names a holder and its agent, or its user if it has no session. A session's owner name already
@@ -112,16 +114,38 @@ const told = {
 };
 
 let news = []; // changes that are not drawn yet, the oldest first
+let live = []; // the first changes after the last "current"
+let reach = null; // the list has all changes after this time, unless it is full
+
+// Replaces the list with the history up to an event, and what has happened since. Without a history,
+// the list stays as it is.
+async function askHistory(id) {
+  const later = (live = []);
+  reach = null;
+  const past = await fetch(`page/history?up_to=${id}`).then((answer) => answer.json()).catch(() => null);
+  if (!past?.changes || later !== live || later.length >= eventsMax) return;
+  news = [...past.changes.reverse().map((change) => ({ change, now: new Date(change.time) })), ...later];
+  reach = new Date(past.since);
+  $('events').replaceChildren();
+  drawEvents();
+}
+
+function reachText(shown) {
+  if (!reach) return shown ? '' : 'Nothing since this page was opened.';
+  if (shown === eventsMax) return 'For more, run raftlock history.';
+  return `Nothing ${shown ? 'else ' : ''}since ${day(reach)}, ${clock(reach)}. What happened before is not known.`;
+}
 
 function drawEvents() {
   const all = news.slice(-eventsMax).map(({ change, now }) => {
     const e = make('li');
-    e.append(make('time', '', clock(now)), make('span', '', told[change.what]?.(change) ?? `${change.key}: ${change.what}`));
+    e.append(make('time', '', dayOrTime(now)), make('span', '', told[change.what]?.(change) ?? `${change.key}: ${change.what}`));
     return e;
   });
   news = [];
   $('events').prepend(...all.reverse());
   while ($('events').children.length > eventsMax) $('events').lastChild.remove();
+  write($('reach'), reachText($('events').children.length));
 }
 
 export function watchLocks() {
@@ -130,10 +154,14 @@ export function watchLocks() {
   listen('events', {
     begins: () => holds.apply({ what: 'missed' }),
     resumes: () => holds.current,
-    receives(change) {
+    receives(change, id) {
       const now = new Date();
       if (!holds.current) opened = now;
-      if (holds.apply(change, now)) news.push({ change, now });
+      if (holds.apply(change, now)) {
+        news.push({ change, now });
+        if (live.length < eventsMax) live.push({ change, now });
+      }
+      if (change.what === 'current') askHistory(id);
       if (holds.current) drawSoon(); // do not redraw during the initial list, which can be long
     },
   });
