@@ -114,10 +114,9 @@ func helps(t *testing.T) map[string]bool {
 		for _, m := range flagName.FindAllStringSubmatch(string(out), -1) {
 			known[m[1]] = true
 		}
-		_, list, _ := strings.Cut(string(out), "Available Commands:\n")
-		list, _, _ = strings.Cut(list, "\n\n")
-		for line := range strings.Lines(list) {
-			if verb := strings.Fields(line)[0]; verb != "help" && verb != "completion" {
+		_, usage, _ := strings.Cut(string(out), "\nUsage:\n")
+		for _, m := range listedCommand.FindAllStringSubmatch(helpExamples.ReplaceAllString(usage, ""), -1) {
+			if verb := m[1]; verb != "help" && verb != "completion" {
 				walk(program, append(slices.Clone(verbs), verb)...)
 			}
 		}
@@ -126,6 +125,12 @@ func helps(t *testing.T) map[string]bool {
 	walk("raftlock")
 	return known
 }
+
+// After its examples, a help lists commands with their summaries, under one or more headings.
+var (
+	helpExamples  = regexp.MustCompile(`(?s)^.*\nExamples:\n.*?\n\n`)
+	listedCommand = regexp.MustCompile(`(?m)^  ([a-z-]+) +[A-Z][a-z]`)
+)
 
 // If a page names a flag, one of the programs has it.
 func TestFlagsExist(t *testing.T) {

@@ -251,16 +251,21 @@ func (a *admin) connected(f func(raftlockv1.AdminClient) error) error {
 
 // dial calls f with a connection to the socket, and adds an exit status and advice to f's error.
 func (a *admin) dial(f func(*grpc.ClientConn) error) error {
-	dial := func(ctx context.Context, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", a.socket)
-	}
-	conn, err := grpc.NewClient("passthrough:///localhost", grpc.WithContextDialer(dial),
-		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDisableServiceConfig())
+	conn, err := connectTo(a.socket)
 	if err != nil {
 		return a.explain(err)
 	}
 	defer conn.Close()
 	return a.explain(f(conn))
+}
+
+// connectTo returns a gRPC connection to a Unix socket, for calls that the SDK does not have.
+func connectTo(socket string) (*grpc.ClientConn, error) {
+	dial := func(ctx context.Context, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", socket)
+	}
+	return grpc.NewClient("passthrough:///localhost", grpc.WithContextDialer(dial),
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDisableServiceConfig())
 }
 
 // denied returns an error if this user may not open the socket.

@@ -32,6 +32,7 @@ var exits = []struct {
 
 func exitsText() string {
 	var b strings.Builder
+	b.WriteString("Exit statuses, unless a command's help says otherwise:\n")
 	for _, e := range exits {
 		fmt.Fprintf(&b, "  %-7s%s\n", e.status, e.means)
 	}

@@ -3,8 +3,8 @@
 // "raftlock snapshot" can do more than an application; they use the admin socket.
 //
 // Users can rely on three things: the exit statuses that "raftlock help" lists; errors go to standard
-// error and say what is allowed or what to do next; and --json prints the Go SDK's types. Output
-// without --json may change. The guarantees of "raftlock run" and "raftlock demo" are in
+// error and say what is allowed or what to do next; and --json prints the Go SDK's types, where it has them.
+// Output without --json may change. The guarantees of "raftlock run" and "raftlock demo" are in
 // cmd/internal/runner and cmd/internal/demo.
 //
 // This package starts a few goroutines, and waits for all of them: a signal handler, a progress

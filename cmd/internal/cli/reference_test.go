@@ -13,7 +13,9 @@ func TestReferenceIsFresh(t *testing.T) {
 		Intro:             "The output of `raftlock help COMMAND`.",
 		ExamplesCheckedBy: "TestExamplesAreTaken",
 	}
-	if err := reference.Fresh("../../../docs/reference-cli.md", page.Markdown(newRoot())); err != nil {
+	root := newRoot()
+	root.Long += "\n\n" + exitsText()
+	if err := reference.Fresh("../../../docs/reference-cli.md", page.Markdown(root)); err != nil {
 		t.Error(err)
 	}
 }

@@ -21,18 +21,7 @@ import (
 )
 
 const rootLong = `This CLI talks to the RaftLock agent on this host. For shell completion, see
-raftlock completion --help.
-
-Exit statuses, unless a command's help says otherwise:
-`
-
-// helpTemplate starts the help with the command's Short text, which cobra's default template omits
-// if there is a Long text.
-const helpTemplate = `{{.Short}}.
-{{with .Long}}
-{{.}}
-{{end}}
-{{.UsageString}}`
+raftlock completion --help.`
 
 // global holds the flags that several commands share.
 type global struct {
@@ -49,7 +38,7 @@ func newRoot() *cobra.Command {
 		Use:     "raftlock",
 		Version: versionText(),
 		Short:   "Distributed locks, freed the instant their holder dies",
-		Long:    rootLong + exitsText(),
+		Long:    rootLong,
 		Example: `  raftlock run nightly-report -- ./report.sh
   token=$(raftlock acquire deploy --owner "deploy-$BUILD" --wait 1m)
   raftlock ls --contested
@@ -60,12 +49,13 @@ func newRoot() *cobra.Command {
 	g.socket = raftlock.Socket()
 	root.PersistentFlags().Var((*socketPath)(&g.socket), "socket", "the agent's socket; also RAFTLOCK_SOCKET")
 	g.socketFlag = root.PersistentFlags().Lookup("socket")
-	root.SetHelpTemplate(helpTemplate)
+	root.SetHelpTemplate(helpTemplate())
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetHelpCommand(newHelp())
 	root.AddCommand(newAcquire(g), newRenew(g), newRelease(g),
-		newGet(g), newLs(g), newWatch(g), newAsk(g), newStatus(g), newMembers(g), newTrace(), newBench(g), newAdmin(g), newSnapshot(), newTenant(), newFence(), newVersion(g))
+		newGet(g), newLs(g), newWatch(g), newHistory(g), newAsk(g), newStatus(g), newMembers(g), newTrace(), newBench(g), newAdmin(g), newSnapshot(), newTenant(), newFence(), newVersion(g))
 	root.AddCommand(linuxOnly(g)...)
+	groupCommands(root)
 	completeFlags(root)
 	return root
 }

@@ -22,7 +22,10 @@ func newTop(g *global) *cobra.Command {
 		Use:   "top [PREFIX]",
 		Short: "Show the cluster and its locks, live",
 		Long: `Shows agents, leader, quorum, locks under PREFIX (most waiters first) and recent changes.
-q or Ctrl-C quits. Without a terminal it prints once, without changes. NO_COLOR disables colours.`,
+q or Ctrl-C quits. Without a terminal it prints once, without changes. NO_COLOR disables colours.
+
+Holders that each wait for the other's lock may be in a deadlock, but need not be: "waits for"
+is about a whole session, so independent threads or tasks of one client look the same.`,
 		SuggestFor: []string{"dashboard", "monitor"},
 		Example: `  raftlock top
   raftlock top backup/`,

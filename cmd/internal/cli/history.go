@@ -1,0 +1,193 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+const historyLong = `Lists the recent and current holds of the locks under PREFIX in the whole cluster, oldest
+first. The leader remembers up to 16,384 changes of locks, and may forget some in a restart.
+The last line says how far back they reach. The agent's --audit-log is the lasting record.
+
+Times are by the leader's clock. A "?" (null in JSON) is a value from before the history
+begins. TO is when the cluster ended the hold, and ENDED says how:
+  RELEASED       the holder released it; raftlock run does so even if its command failed
+  SESSION_ENDED  the process exited, was killed or closed its client, without a release
+  EXPIRED        the leader saw no renewal within the TTL
+  LOST           the holder or its agent gave it up, because no renewal came in time
+  REVOKED        it was taken away, as by raftlock admin force-release
+  CANCELLED      the client had stopped waiting for it, or no longer knew of it
+  CONVERTED      it became shared or exclusive, and goes on with a new token
+
+"kept" means that the lock then stayed taken for its minimum time (--hold-at-least).
+If a session ends with over 8,192 holds and waits, some of its holds show as RELEASED.`
+
+func newHistory(g *global) *cobra.Command {
+	return g.addRequestFlags(&cobra.Command{
+		Use:   "history [PREFIX]",
+		Short: "Show who held locks recently, and how each hold ended",
+		Long:  historyLong,
+		Example: `  raftlock history nightly-report
+  raftlock history --json | jq '.since, (.holds[] | select(.ended == "EXPIRED"))'`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: g.lockNames,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			prefix := strings.Join(args, "")
+			if !utf8.ValidString(prefix) {
+				return exit(exitcode.Usage, fmt.Errorf("PREFIX must be valid UTF-8, got %q", prefix))
+			}
+			return g.withClient(cmd, g.readersPatience(cmd), func(c *raftlock.Client) error {
+				h, err := g.askHistory(cmd.Context(), c, prefix)
+				switch {
+				case err != nil:
+					return err
+				case g.json:
+					return printJSON(cmd.OutOrStdout(), h)
+				}
+				return h.print(cmd.OutOrStdout(), time.Now())
+			})
+		},
+	})
+}
+
+var errAgentHasNoHistory = exit(exitcode.NotAcquired, errors.New("this host's agent runs 0.7.0 or older, which has no history; upgrade and restart it"))
+
+// askHistory reads the history over gRPC, because the SDK has no call for it. --timeout limits the
+// wait for each response.
+func (g *global) askHistory(ctx context.Context, c *raftlock.Client, prefix string) (history, error) {
+	conn, err := connectTo(g.socket)
+	if err != nil {
+		return history{}, err
+	}
+	defer conn.Close()
+	asking, stop := context.WithCancel(ctx)
+	defer stop()
+	late := time.AfterFunc(g.timeout, stop)
+	defer late.Stop()
+	h, err := readHistory(asking, raftlockv1.NewRaftLockClient(conn), prefix, func() { late.Reset(g.timeout) })
+	told := raftlock.FromStatus(err)
+	switch {
+	case err == nil || errors.Is(err, errAgentHasNoHistory):
+		return h, err
+	case asking.Err() != nil:
+		slow := fmt.Errorf("no answer within %v; check raftlock status, or try a longer --timeout", g.timeout)
+		if why := missingLeader(ctx, c); why != nil {
+			slow = fmt.Errorf("%w; the history needs a leader: check raftlock status", why)
+		}
+		return h, exit(exitcode.NotAcquired, slow)
+	case status.Code(err) == codes.Unimplemented && !errors.Is(told, raftlock.ErrUnsupported):
+		return h, errAgentHasNoHistory // it has no watches either
+	}
+	return h, told
+}
+
+// readHistory calls progress for each response, until the agent has to begin again.
+func readHistory(ctx context.Context, agent raftlockv1.RaftLockClient, prefix string, progress func()) (history, error) {
+	stream, err := agent.Watch(ctx, &raftlockv1.WatchRequest{Prefix: prefix, History: true})
+	if err != nil {
+		return history{}, err
+	}
+	var current, past []*raftlockv1.Change
+	var since *int64
+	for {
+		r, err := stream.Recv()
+		switch {
+		case errors.Is(err, io.EOF) && since != nil:
+			slices.Reverse(past)
+			return history{Since: time.Unix(0, *since).UTC(), Holds: holdsOf(past, current)}, nil
+		case err != nil:
+			return history{}, err
+		case r.Position != nil:
+			return history{}, errAgentHasNoHistory
+		case r.Missed:
+			current, progress = nil, func() {}
+		case r.SinceUnixNanos != nil:
+			past, since = append(past, r.Changes...), r.SinceUnixNanos
+		default:
+			current = append(current, r.Changes...)
+		}
+		progress()
+	}
+}
+
+// print writes a table, with times in the zone of now. It has dates unless all happened today.
+func (h history) print(w io.Writer, now time.Time) error {
+	since, layout := h.Since.In(now.Location()), time.DateTime
+	if since.Format(time.DateOnly) == now.Format(time.DateOnly) {
+		layout = time.TimeOnly
+	}
+	when := func(t *time.Time) string {
+		if t == nil {
+			return "?"
+		}
+		return t.In(now.Location()).Format(layout)
+	}
+	t := newLongTable(w)
+	if len(h.Holds) > 0 {
+		fmt.Fprintln(t, "NAME\tHOLDER\tAGENT\tTOKEN\tFROM\tTO\tFOR\tENDED")
+	}
+	for _, hold := range h.Holds {
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", quoteName(hold.Lock), quoteName(hold.Owner), cmp.Or(plain(hold.Agent), "?"),
+			hold.tokenText(), when(hold.From), hold.endCells(when))
+	}
+	reach := "\nThe history reaches back to"
+	if len(h.Holds) == 0 {
+		reach = "No matching lock that you may read was held since"
+	}
+	fmt.Fprintf(t, "%s %s (%v ago). Earlier holds are not known.\n", reach, since.Format(time.DateTime+" MST"), max(0, now.Sub(since)).Truncate(time.Second))
+	return t.Flush()
+}
+
+func (h *pastHold) tokenText() string {
+	text := "?"
+	if h.Token != nil {
+		text = fmt.Sprint(*h.Token)
+	}
+	switch {
+	case h.Shared:
+		text += " (shared)"
+	case h.Permit != nil:
+		text += fmt.Sprintf(" (permit %d)", *h.Permit)
+	}
+	return text
+}
+
+// endCells returns the cells TO, FOR and ENDED.
+func (h *pastHold) endCells(when func(*time.Time) string) string {
+	if h.Held {
+		return "-\t-\tstill held"
+	}
+	length, ended := "?", "?"
+	if h.From != nil && h.To != nil && !h.To.Before(*h.From) { // the clocks of two leaders can differ
+		d := h.To.Sub(*h.From).Round(time.Millisecond)
+		if d >= time.Minute {
+			d = d.Round(time.Second)
+		}
+		length = d.String()
+	}
+	if h.Ended != nil {
+		ended = *h.Ended
+	}
+	switch {
+	case h.KeptUntil != nil:
+		ended += ", kept until " + when(h.KeptUntil)
+	case h.Kept:
+		ended += ", still kept"
+	}
+	return when(h.To) + "\t" + length + "\t" + ended
+}
