@@ -200,7 +200,7 @@ func TestLinesOfTheLogExist(t *testing.T) {
 			lines = append(lines, m[1])
 		}
 	}
-	for _, m := range searchOfLog.FindAllStringSubmatch(read(t, "docs/alerts.md"), -1) {
+	for _, m := range searchOfLog.FindAllStringSubmatch(read(t, "docs/alerts.md")+read(t, "docs/incident.md"), -1) {
 		lines = append(lines, strings.Split(m[1], "|")...)
 	}
 	sources := sources(t)
