@@ -126,6 +126,12 @@ old-releases-test: python-venv node-driver java-driver programs ## platforms: up
 	while read -r version _; do $(GO) run ./tests/released/cmd/build $$version; done <tests/released/releases.txt
 	RAFTLOCK_RELEASES=all RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run OldRelease $(WITH_RELEASES)
 
+RELEASED ?= $(shell awk 'END { print $$1 }' tests/released/releases.txt)
+
+.PHONY: compare
+compare: python-venv programs ## platforms: run the tables of stops and waits on a release, and compare with today's results (RELEASED=the previous)
+	RAFTLOCK_COMPARE=$(RELEASED) $(GO) test -vet=off -count=1 -p 1 -timeout $(TEST_TIMEOUT) -run '^Test(Stops|GoWaits|PythonWaits)$$' ./cmd/internal/cli ./tests/contract
+
 BASE ?= main
 
 .PHONY: repeat
