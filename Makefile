@@ -264,28 +264,28 @@ $(PYTHON_PIP)/$(MADE):
 # it is first imported, and most of them never are.
 PIP = $(PYTHON_PIP)/bin/python -m pip --python $(@D)/bin/python --quiet --disable-pip-version-check --no-input install --no-compile
 
-# venv,DIRECTORY: an empty environment.
-define venv
-@$(HOST) python
-@echo 'Installing $< into $(1), from PyPI.'
-@rm -rf $(1)
-@$(PYTHON) -m venv --without-pip $(1)
-endef
+# The environment .bin/NAME gets the packages in the first file of NAME.needs.
+REQUIREMENTS          := sdk/python/requirements
+python.needs          := $(REQUIREMENTS)/dev.txt sdk/python/pyproject.toml
+python-oldest.needs   := $(REQUIREMENTS)/oldest.txt
+python-generate.needs := $(REQUIREMENTS)/generate.txt
+python-recipes.needs  := $(REQUIREMENTS)/recipes.txt $(REQUIREMENTS)/dev.txt
+python-docs.needs     := $(REQUIREMENTS)/docs.txt $(REQUIREMENTS)/dev.txt
+python-release.needs  := $(REQUIREMENTS)/dev.txt
+python-fence.needs    := tests/fence/testdata/requirements.txt $(REQUIREMENTS)/dev.txt
+python-openapi.needs  := tests/openapi/testdata/requirements.txt
+python-site.needs     := site/requirements.txt
 
-$(PYTHON_DEV)/$(MADE): sdk/python/requirements/dev.txt sdk/python/pyproject.toml | $(PYTHON_PIP)/$(MADE)
-	$(call venv,$(PYTHON_DEV))
-	$(PIP) -r $<
-	$(PIP) --no-build-isolation --no-deps -e sdk/python
-	@touch $@
+PIP_PACKAGES = -r $<
 
-$(PYTHON_GENERATE)/$(MADE): sdk/python/requirements/generate.txt | $(PYTHON_PIP)/$(MADE)
-	$(call venv,$(PYTHON_GENERATE))
-	$(PIP) -r $<
-	@touch $@
-
-$(PYTHON_OLDEST)/$(MADE): sdk/python/requirements/oldest.txt | $(PYTHON_PIP)/$(MADE)
-	$(call venv,$(PYTHON_OLDEST))
-	$(PIP) -r $<
+.SECONDEXPANSION:
+$(BIN)/%/$(MADE): $$($$*.needs) | $(PYTHON_PIP)/$(MADE)
+	@$(HOST) python
+	@echo 'Installing $< into $(@D), from PyPI.'
+	@rm -rf $(@D)
+	@$(PYTHON) -m venv --without-pip $(@D)
+	$(PIP) $(PIP_PACKAGES)
+	$(if $(filter python,$*),$(PIP) --no-build-isolation --no-deps -e sdk/python)
 	@touch $@
 
 # As a user installs it.
@@ -310,11 +310,6 @@ python-test: python-venv python-oldest programs ## clients: run only the Python 
 
 PYTHON_RECIPES := $(BIN)/python-recipes
 
-$(PYTHON_RECIPES)/$(MADE): sdk/python/requirements/recipes.txt sdk/python/requirements/dev.txt | $(PYTHON_PIP)/$(MADE)
-	$(call venv,$(PYTHON_RECIPES))
-	$(PIP) -r $<
-	@touch $@
-
 adapters-test: python-recipes-test
 .PHONY: python-recipes-test
 python-recipes-test: $(PYTHON_RECIPES)/$(MADE) programs ## clients: run the recipes for APScheduler, Celery and uvicorn in those frameworks
@@ -322,11 +317,6 @@ python-recipes-test: $(PYTHON_RECIPES)/$(MADE) programs ## clients: run the reci
 		$(PYTHON_RECIPES)/bin/python -m pytest -p no:cacheprovider sdk/python/recipes
 
 PYTHON_FENCE := $(BIN)/python-fence
-
-$(PYTHON_FENCE)/$(MADE): tests/fence/testdata/requirements.txt sdk/python/requirements/dev.txt | $(PYTHON_PIP)/$(MADE)
-	$(call venv,$(PYTHON_FENCE))
-	$(PIP) -r $<
-	@touch $@
 
 adapters-test: fence-recipes-test
 .PHONY: fence-recipes-test
@@ -420,11 +410,6 @@ java-lint: ## clients: check the client for Java with Checkstyle and all warning
 SDK_DOCS    := bin/docs
 PYTHON_DOCS := $(BIN)/python-docs
 
-$(PYTHON_DOCS)/$(MADE): sdk/python/requirements/docs.txt sdk/python/requirements/dev.txt | $(PYTHON_PIP)/$(MADE)
-	$(call venv,$(PYTHON_DOCS))
-	$(PIP) -r $<
-	@touch $@
-
 .PHONY: sdk-docs python-docs node-docs java-docs
 sdk-docs: python-docs node-docs java-docs ## publish: build the references for Python, Node.js and Java into bin/docs
 python-docs: $(PYTHON_DOCS)/$(MADE)
@@ -445,11 +430,6 @@ SITE_STAGE  := $(BIN)/site
 GO_CLIENT   := sdk/go $(addprefix sdk/go/,election guard guard/grpcguard guard/httpguard guard/sqlguard kubelock locker raftlocktest)
 # Where the site's links to source code lead.
 SOURCE_URL  ?= https://github.com/raftlock/raftlock/blob/main
-
-$(PYTHON_SITE)/$(MADE): site/requirements.txt | $(PYTHON_PIP)/$(MADE)
-	$(call venv,$(PYTHON_SITE))
-	$(PIP) -r $<
-	@touch $@
 
 MINISEARCH := site/node_modules/minisearch
 SITE_TSC   := npm --prefix sdk/node run --silent tsc -- --project ../../site
@@ -477,11 +457,6 @@ site-lint: node-tools $(MINISEARCH)
 
 PYTHON_OPENAPI := $(BIN)/python-openapi
 
-$(PYTHON_OPENAPI)/$(MADE): tests/openapi/testdata/requirements.txt | $(PYTHON_PIP)/$(MADE)
-	$(call venv,$(PYTHON_OPENAPI))
-	$(PIP) -r $<
-	@touch $@
-
 .PHONY: openapi-test
 openapi-test: programs $(PYTHON_OPENAPI)/$(MADE) ## clients: compare a real agent's answers with docs/openapi.yaml, with schemathesis
 	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' RAFTLOCK_SCHEMATHESIS='$(CURDIR)/$(PYTHON_OPENAPI)/bin/schemathesis' \
@@ -500,11 +475,7 @@ VERSION = $(shell awk '/^## / { print $$2; exit }' CHANGELOG.md)
 
 # What builds the Python client, without all that tests need.
 PYTHON_RELEASE := $(BIN)/python-release
-
-$(PYTHON_RELEASE)/$(MADE): sdk/python/requirements/dev.txt | $(PYTHON_PIP)/$(MADE)
-	$(call venv,$(PYTHON_RELEASE))
-	$(PIP) $$(grep ^hatchling== $<)
-	@touch $@
+$(PYTHON_RELEASE)/$(MADE): PIP_PACKAGES = $$(grep ^hatchling== $<)
 
 RELEASE := MAVEN_REPOSITORY='$(CURDIR)/$(BIN)/maven' HATCHLING='$(CURDIR)/$(PYTHON_RELEASE)/bin/hatchling' GO='$(GO)' deploy/release/build.sh
 
