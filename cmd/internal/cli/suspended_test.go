@@ -92,3 +92,17 @@ func TestSuspendedRunBlocksTheQueueForOneTTL(t *testing.T) {
 		})
 	}
 }
+
+func TestSuspendedWaitDoesNotCountForTheMaximumTime(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	const atMost = 2 * time.Second
+	_, p := grantWhileSuspended(t, "run", "--hold-at-most", atMost.String(), "a", "--", "sleep", "60")
+	time.Sleep(atMost)
+	continued := time.Now()
+	p.signal(syscall.SIGCONT)
+	p.exits(76)
+	if ran := time.Since(continued); ran < atMost {
+		t.Errorf("the command was stopped after %v, want %v", ran, atMost)
+	}
+}

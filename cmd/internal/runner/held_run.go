@@ -65,7 +65,7 @@ type heldRun struct {
 
 // hold runs the command while the lock is held, and returns when the job is gone.
 func (w *warden) hold(session *raftlock.Session, lock *raftlock.Lock) (int, error) {
-	h := &heldRun{warden: w, lock: lock, endAt: w.cfg.Terms.end(clock()), killAt: never, endedAt: never, cancelWarning: func() {}}
+	h := &heldRun{warden: w, lock: lock, endAt: never, killAt: never, endedAt: never, cancelWarning: func() {}}
 	exits := catch(syscall.SIGCHLD)
 	defer w.setAlarm(0)
 	code, err := h.start(session)
@@ -95,6 +95,7 @@ func (h *heldRun) start(session *raftlock.Session) (code int, err error) {
 	if signal.Stop(h.early); len(h.early) > 0 {
 		return exitcode.Signal + int((<-h.early).(syscall.Signal)), nil
 	}
+	h.endAt = h.cfg.Terms.end(clock()) // not from the grant: a suspended run may have used up that time
 	h.moveAlarm()
 	h.line.send(report{Starting: true})
 	h.job, code, err = startJob(&h.cfg, h.cfg.environ(h.lock, token), h.runner, h.killDue)
