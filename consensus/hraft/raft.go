@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlock/raftlock/internal/throttle"
 )
 
 // Hooks are the callbacks of a server. All fields must be set.
@@ -50,6 +52,7 @@ type Raft struct {
 	unwritten  unwritten
 	votes      votesLog
 	compaction compaction
+	slowWrites throttle.Lines
 	// installMoved is when a leader's snapshot last made progress; see Installing.
 	installMoved atomic.Pointer[time.Time]
 }
@@ -80,6 +83,7 @@ func Start(cfg Config, machine raft.FSM, hooks Hooks) (r *Raft, err error) {
 
 func newRaft(cfg Config, hooks Hooks) *Raft {
 	r := &Raft{cfg: cfg, hooks: hooks, writes: failStop{fatal: hooks.Fatal}}
+	r.slowWrites.Interval = 10 * time.Second
 	r.votes = votesLog{log: hooks.Log, of: r}
 	r.compaction.base, r.compaction.wake, r.compaction.grown = cfg.SnapshotBytes, make(chan struct{}, 1), make(chan struct{}, 1)
 	return r

@@ -32,12 +32,26 @@ func (s logStore) StoreLogs(l []*raft.Log) error {
 func (s logStore) store(l []*raft.Log) error {
 	begin := time.Now()
 	err := s.of.writes.write("store logs", func() error { return s.LogStore.StoreLogs(l) })
+	s.of.warnIfSlow(time.Since(begin))
 	if err == nil {
 		s.of.votes.storedEntries(l)
 		s.of.compaction.stored(l)
 		s.of.hooks.Stored(l, begin, time.Now()) // last, because the leader's next entry may follow at once
 	}
 	return err
+}
+
+// slowWrite is below the leader's lease. A follower answers no heartbeat while it writes, so longer writes cause
+// elections that would otherwise look like a fault of the network.
+const slowWrite = 500 * time.Millisecond
+
+func (r *Raft) warnIfSlow(took time.Duration) {
+	if took <= slowWrite {
+		return
+	}
+	if suppressed, ok := r.slowWrites.Count(""); ok {
+		r.hooks.Log.Warn("slow disk: a write to the Raft log took long", "took", took.Round(time.Millisecond), "suppressed", suppressed)
+	}
 }
 
 func (s logStore) GetLog(index uint64, l *raft.Log) error {
