@@ -86,6 +86,9 @@ func (w *watcher) sendPast(ctx context.Context, page *linkpb.LockChanges) error 
 		if c.What == linkpb.LockChange_WHAT_KEPT {
 			past.Reason = freed(c)
 		}
+		if c.Gone == command.Gone_GONE_UNNAMED { // after an outage, the reconcile omits the holds that were lost in it
+			past.Reason = api.Reason_REASON_LOST
+		}
 		out.Changes = append(out.Changes, past)
 	}
 	return w.to.Send(out)

@@ -78,6 +78,17 @@ func TestHistoryHasTimeAgentAndReasonOfAKeptLock(t *testing.T) {
 	})
 }
 
+func TestHistoryCallsAHoldLostThatAReconcileHasOmitted(t *testing.T) {
+	watching(t, func(t *testing.T, a *changing, s *API) {
+		a.replica.Applied(1, time.Unix(0, 9), []fsm.Change{{Kind: fsm.ChangeFreed, Lock: "a", Gone: command.Gone_GONE_UNNAMED}})
+		var c *api.Change
+		s.readHistory(t, &api.WatchRequest{}, func(r *api.WatchResponse) { c = r.Changes[0] })
+		if c.Reason != api.Reason_REASON_LOST {
+			t.Error(c)
+		}
+	})
+}
+
 func TestHistoryUnderAnOlderLeader(t *testing.T) {
 	watching(t, func(t *testing.T, a *changing, s *API) {
 		a.noHistory = true

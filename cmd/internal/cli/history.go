@@ -25,13 +25,13 @@ first. The leader remembers up to 16,384 changes of locks, and may forget some i
 The last line says how far back they reach. The agent's --audit-log is the lasting record.
 
 Times are by the leader's clock. A "?" (null in JSON) is a value from before the history
-begins. TO is when the cluster ended the hold, and ENDED says how:
+begins. FROM and TO are when the leader began to commit the grant and the end. ENDED is:
   RELEASED       the holder released it; raftlock run does so even if its command failed
   SESSION_ENDED  the process exited, was killed or closed its client, without a release
   EXPIRED        the leader saw no renewal within the TTL
-  LOST           the holder or its agent gave it up, because no renewal came in time
+  LOST           the holder or its agent gave it up, for want of a renewal or in an outage
   REVOKED        it was taken away, as by raftlock admin force-release
-  CANCELLED      the client had stopped waiting for it, or no longer knew of it
+  CANCELLED      the client had stopped waiting for it
   CONVERTED      it became shared or exclusive, and goes on with a new token
 
 "kept" means that the lock then stayed taken for its minimum time (--hold-at-least).
@@ -43,7 +43,7 @@ func newHistory(g *global) *cobra.Command {
 		Short: "Show who held locks recently, and how each hold ended",
 		Long:  historyLong,
 		Example: `  raftlock history nightly-report
-  raftlock history --json | jq '.since, (.holds[] | select(.ended == "EXPIRED"))'`,
+  raftlock history --json | jq '.since, (.holds[] | select(.ended != "RELEASED"))'`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: g.lockNames,
 		RunE: func(cmd *cobra.Command, args []string) error {
