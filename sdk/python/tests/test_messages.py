@@ -79,3 +79,20 @@ def test_a_loss_does_not_blame_a_stall_that_was_long_ago():
         c.world.run(10)
         with pytest.raises(raftlock.LostError, match="'a', its deadline passed: no connection to the agent"):
             held.release()
+
+
+@pytest.mark.parametrize(
+    ("reach", "ending"),
+    [
+        (pb.REASON_NO_LEADER, " while the agent could reach no leader"),
+        (pb.REASON_NO_QUORUM, " while the agent could reach no quorum"),
+        (pb.REASON_OK, ""),
+    ],
+)
+def test_a_loss_names_the_outage(reach, ending):
+    with story() as c:
+        held, c.agent.silent = c.lock("a"), True
+        c.agent.say(reach=pb.Reach(reason=reach))
+        c.world.run(10)
+        with pytest.raises(raftlock.LostError, match=f"'a', its deadline passed{ending}$"):
+            held.release()

@@ -1,13 +1,17 @@
 """Spans and trace contexts, with and without OpenTelemetry."""
 
+import asyncio
+import time
+
 import pytest
 from conftest import outputs, script
-from fake import ask, pb, story
+from fake import FakeClient, ask, pb, story
 from opentelemetry import trace
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from opentelemetry.sdk.trace.sampling import ALWAYS_OFF
+from test_requeue import end_session
 
 import raftlock
 from raftlock._trace import current_metadata
@@ -30,6 +34,20 @@ def ids(span):
 
 def by_name(spans):
     return {s.name: s for s in spans.get_finished_spans()}
+
+
+def seconds(span):
+    return round((span.end_time - span.start_time) / 1e9)
+
+
+def explained(spans, status=trace.StatusCode.UNSET):
+    """Check that there is one acquire, and return its children with their lengths in whole seconds."""
+    *children, call = spans.get_finished_spans()
+    assert (call.name, call.status.status_code) == ("raftlock.acquire", status)
+    for child in children:
+        assert child.parent == call.context
+        assert call.start_time <= child.start_time < child.end_time <= call.end_time
+    return [(child.name, seconds(child)) for child in children]
 
 
 def test_trace_goes_to_the_agent(spans):
@@ -57,12 +75,15 @@ def test_each_of_several_locks_has_its_own_span(spans):
             c.lock_all(["a", "b", "c"]).release()
         made = [s for s in spans.get_finished_spans() if s.name == "raftlock.acquire"]
         outcomes = [(s.attributes["raftlock.lock"], s.attributes["raftlock.outcome"]) for s in made]
-        assert outcomes[:3] == [("a", "held"), ("b", "refused"), ("c", "cancelled")]
-        assert outcomes[3:] == [("b", "held"), ("a", "held"), ("c", "held")]
-        sent = [m.trace.traceparent for m in c.agent.log if m.HasField("acquire")]
-        for span, traceparent in zip(made, sent, strict=True):
-            assert span.parent.span_id == work.get_span_context().span_id
-            assert traceparent.startswith(ids(span.context))
+        assert outcomes == [("a", "held"), ("b", "held"), ("c", "held")]
+        assert all(span.parent.span_id == work.get_span_context().span_id for span in made)
+        contexts = {span.attributes["raftlock.lock"]: span.context for span in made}
+        sent = [m for m in c.agent.log if m.HasField("acquire")]
+        assert len(sent) == 6
+        assert all(m.trace.traceparent.startswith(ids(contexts[m.acquire.lock])) for m in sent)
+        waits = [s for s in spans.get_finished_spans() if s.name == "wait"]
+        assert [s.parent for s in waits] == [contexts["a"], contexts["c"]], "the agent has the wait of b"
+        assert [(s.attributes["raftlock.lock"], seconds(s)) for s in waits] == [("b", 1)] * 2
 
 
 def test_the_span_of_a_try_says_why_it_was_not_sent(spans):
@@ -104,6 +125,106 @@ def test_trace_tells_why_not(spans):
         assert span.status.status_code is trace.StatusCode.UNSET, "nothing failed"
         assert span.attributes["raftlock.outcome"] == outcome
         assert span.attributes["raftlock.reason"] == reason
+
+
+def test_no_child_repeats_a_span_of_the_agent(spans):
+    with story() as c:
+        c.agent.stranger_takes("a")
+        c.world.after(1, lambda: c.agent.say(reach=pb.Reach(reason=pb.REASON_NO_LEADER)))
+        c.world.after(2, lambda: c.agent.say(reach=pb.Reach(reason=pb.REASON_OK)))
+        c.world.after(3, lambda: c.agent.stranger_leaves("a"))
+        c.lock("a")
+    assert explained(spans) == []
+
+
+@pytest.mark.parametrize(("took", "want"), [(0.009, []), (0.01, [("open session", 0)])])
+def test_a_short_delay_has_no_span(spans, took, want):
+    with FakeClient() as c:
+        c.agent.attach = lambda _: c.world.jump(round(took * 1e9))
+        c.lock("a")
+    assert explained(spans) == want
+
+
+@pytest.mark.parametrize("cause", ["no agent", "open session", "no leader"])
+def test_trace_says_why_no_session_opened(spans, cause):
+    c = FakeClient()
+    c.agent.away, c.agent.shy = cause == "no agent", True
+    if cause == "no leader":
+        c.world.after(0.001, lambda: c.agent.say(reach=pb.Reach(reason=pb.REASON_NO_QUORUM)))
+    with pytest.raises(TimeoutError):
+        c.lock("a", timeout=3)
+    assert explained(spans, trace.StatusCode.ERROR) == [(cause, 3)]
+
+
+def test_an_agent_that_refuses_to_open_is_not_away(spans):
+    c = FakeClient()
+
+    def refuse(attached):
+        attached.reason, c.agent.attach = pb.REASON_NO_LEADER, refuse
+
+    c.agent.attach = refuse
+    c.world.after(100, lambda: setattr(c.agent, "away", True))
+    with pytest.raises(TimeoutError):
+        c.lock("a", timeout=103)
+    assert explained(spans, trace.StatusCode.ERROR) == [("no leader", 100), ("no agent", 3)]
+
+
+def test_trace_of_a_wait_across_a_restart(spans):
+    with story() as c:
+        c.agent.stranger_takes("a")
+        c.agent.away = True
+        c.world.after(1, c.agent.break_stream)
+        c.world.after(3, lambda: setattr(c.agent, "away", False))
+        c.world.after(6, lambda: c.agent.stranger_leaves("a"))
+        c.lock("a")
+    assert explained(spans) == [("wait", 1), ("no agent", 2), ("wait", 3)]
+
+
+@pytest.mark.parametrize("take", [lambda c: c.lock("a"), lambda c: c.lock_all(["a"])])
+def test_a_call_that_queues_again_has_one_span(spans, take):
+    with story() as c:
+        c.agent.stranger_takes("a")
+        c.world.after(3, lambda: end_session(c))
+        take(c)
+    assert explained(spans) == [("wait", 3), ("open session", 0)]
+    attributes = by_name(spans)["raftlock.acquire"].attributes
+    assert (attributes["raftlock.outcome"], attributes["raftlock.session"]) == ("held", c.agent.id.hex())
+    assert "raftlock.reason" not in attributes
+
+
+@pytest.mark.parametrize(("ahead", "want"), [(63, []), (64, [("backlog", 2)])])
+def test_trace_of_a_request_behind_many_others(spans, ahead, want):
+    with story() as c:
+        c.agent.deaf = True
+        for n in range(ahead):
+            c.ask(str(n))
+        with pytest.raises(raftlock.WaitTimeout):
+            c.lock("a", timeout=2)
+    assert explained(spans, trace.StatusCode.ERROR) == want
+
+
+def test_trace_of_the_backlog(spans, monkeypatch):
+    monkeypatch.setattr("raftlock._core.requests.UNANSWERED_MAX", 1)
+    with story() as c:
+        c.agent.deaf = True
+        c.ask("ahead")
+        ahead, c.agent.deaf = c.agent.log[-1], False
+        c.world.after(2, lambda: c.agent.handle(c.agent.stream, ahead))
+        c.lock("a")
+    assert explained(spans) == [("backlog", 2)]
+
+
+@pytest.mark.parametrize("take", [lambda c: c.lock("a"), lambda c: c.lock_all(["a"])])
+def test_trace_of_a_cancelled_task(spans, tmp_path, take):
+    async def give_up():
+        async with raftlock.AsyncClient(tmp_path / "none") as c, asyncio.timeout(0.1):
+            asyncio.get_running_loop().call_soon(time.sleep, 0.03)  # a delay, even if the time is up already
+            await take(c)
+
+    with pytest.raises(TimeoutError):
+        asyncio.run(give_up())
+    assert {name for name, _ in explained(spans)} & {"open session", "no agent"}
+    assert by_name(spans)["raftlock.acquire"].attributes["raftlock.outcome"] == "cancelled"
 
 
 def test_trace_that_nobody_records(monkeypatch):

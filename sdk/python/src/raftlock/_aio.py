@@ -12,6 +12,7 @@ from datetime import timedelta
 from typing import TypeVar
 
 from raftlock._abort import Abort
+from raftlock._acquire_trace import start_acquire
 from raftlock._adapting import calling_task
 from raftlock._aio_lock import Acquiring, AsyncLock, AsyncLocks, can_await, take_steps
 from raftlock._checks import check_flags, check_name
@@ -27,7 +28,6 @@ from raftlock._socket import socket_path
 from raftlock._terms import Terms, make_options, make_terms
 from raftlock._threads import clean_up, in_thread, pool_for, to_its_end
 from raftlock._timeouts import ONE_TRY
-from raftlock._trace import ACQUIRE, request_span
 from raftlock._watch import Change
 from raftlock._work import DEFAULT_GRACE
 
@@ -351,22 +351,30 @@ class AsyncClient:
         if again is not None:
             return AsyncLock(again)
         requeue = self._client._requeue(options, caller or owner, try_)
-        while True:
-            lock = self._client._handle(name, options, owner, caller)
-            try:
-                with request_span(ACQUIRE) as span:
-                    self._client._request(lock, span, try_, options)
-                    await take_steps(lock._granting(requeue.left()))
-                    requeue.check_outer_locks()
-                    lock._obtained(span)
-                return AsyncLock(lock)
-            except BaseException as err:
-                lock._undo()
-                if isinstance(err, WaitTimeout) and err.queued:
-                    await self._name_holder(err, lock)
-                if not requeue.should_retry(err, [lock]):
-                    raise
-                await take_steps(requeue.pause(err, name))
+        trace = start_acquire([name], try_=try_, clock=self._client._clock)
+        try:
+            while True:
+                lock = self._client._handle(name, options, owner, caller)
+                try:
+                    with trace.current(name):
+                        self._client._request(lock, trace, try_, options)
+                        await take_steps(lock._granting(requeue.left()))
+                        requeue.check_outer_locks()
+                        lock._obtained()
+                    trace.waited(lock)
+                    trace.held([lock])
+                    return AsyncLock(lock)
+                except BaseException as err:
+                    lock._undo()
+                    trace.waited(lock)
+                    if isinstance(err, WaitTimeout) and err.queued:
+                        await self._name_holder(err, lock)
+                    if not requeue.should_retry(err, [lock]):
+                        raise
+                    await take_steps(requeue.pause(err, name))
+        except BaseException as err:
+            trace.failed(err)
+            raise
 
     async def _acquire_all(
         self,
@@ -382,19 +390,24 @@ class AsyncClient:
         options = make_options(ttl, timeout, priority, metadata, terms)
         owner = asyncio.current_task()
         names, requeue = distinct_names(names), self._client._requeue(options, caller or owner)
-        while True:
-            taking = self._client._taking(names, options, owner, requeue.left, caller)
-            try:
-                await take_steps(taking.steps())
-                requeue.check_outer_locks()
-                return AsyncLocks(AsyncLock(lock) for lock in taking.all(terms.at_most))
-            except BaseException as err:  # also a cancellation
-                handles = taking.give_back()
-                if isinstance(err, WaitTimeout) and err.queued:
-                    await self._name_holder(err, taking.last)
-                if not requeue.should_retry(err, handles):
-                    raise
-                await take_steps(requeue.pause(err, taking.last.name))
+        trace = start_acquire(names, try_=False, clock=self._client._clock)
+        try:
+            while True:
+                taking = self._client._taking(names, options, owner, requeue.left, trace, caller)
+                try:
+                    await take_steps(taking.steps())
+                    requeue.check_outer_locks()
+                    return AsyncLocks(AsyncLock(lock) for lock in taking.all(terms.at_most))
+                except BaseException as err:  # also a cancellation
+                    handles = taking.give_back()
+                    if isinstance(err, WaitTimeout) and err.queued:
+                        await self._name_holder(err, taking.last)
+                    if not requeue.should_retry(err, handles):
+                        raise
+                    await take_steps(requeue.pause(err, taking.last.name))
+        except BaseException as err:
+            trace.failed(err)
+            raise
 
 
 async def _readable(rpc: Rpc, seconds: float) -> None:

@@ -15,6 +15,7 @@ from typing import Any, Self
 
 from google.protobuf.message import DecodeError
 
+from raftlock._acquire_trace import AcquireTrace, start_acquire
 from raftlock._calls import Calls
 from raftlock._checks import check_flags, check_name, ttl_nanos
 from raftlock._clock import SECOND, Clock, boottime, to_seconds
@@ -40,7 +41,7 @@ from raftlock._several import Locks, MultiAcquire, distinct_names
 from raftlock._socket import socket_path
 from raftlock._terms import Options, Terms, make_options, make_terms
 from raftlock._timeouts import ONE_TRY, end_time, time_limit
-from raftlock._trace import ACQUIRE, Span, current_metadata, request_span
+from raftlock._trace import current_metadata
 from raftlock._work import DEFAULT_GRACE, Work
 
 DEFAULT_TTL = 10.0
@@ -277,19 +278,24 @@ class Client(Calls):
         terms = make_terms(shared, permits, hold_at_least, hold_at_most)
         options = make_options(ttl, timeout, priority, metadata, terms)
         names, requeue = distinct_names(names), self._requeue(options, threading.current_thread())
-        while True:
-            taking = self._taking(names, options, threading.current_thread(), requeue.left)
-            try:
-                take_steps(taking.steps(), taking.wait)
-                requeue.check_outer_locks()
-                return Locks(taking.all(terms.at_most))
-            except BaseException as err:  # also Ctrl-C
-                handles = taking.give_back()
-                if isinstance(err, WaitTimeout) and err.queued:
-                    self._name_holder(err, taking.last)
-                if not requeue.should_retry(err, handles):
-                    raise
-                take_steps(requeue.pause(err, taking.last.name), taking.wait)
+        trace = start_acquire(names, try_=False, clock=self._clock)
+        try:
+            while True:
+                taking = self._taking(names, options, threading.current_thread(), requeue.left, trace)
+                try:
+                    take_steps(taking.steps(), taking.wait)
+                    requeue.check_outer_locks()
+                    return Locks(taking.all(terms.at_most))
+                except BaseException as err:  # also Ctrl-C
+                    handles = taking.give_back()
+                    if isinstance(err, WaitTimeout) and err.queued:
+                        self._name_holder(err, taking.last)
+                    if not requeue.should_retry(err, handles):
+                        raise
+                    take_steps(requeue.pause(err, taking.last.name), taking.wait)
+        except BaseException as err:
+            trace.failed(err)
+            raise
 
     def close(self, *, timeout: float | timedelta = GRACE) -> None:
         """End the client's sessions, which releases all its locks and leaves all its queues.
@@ -379,25 +385,33 @@ class Client(Calls):
         if again is not None:
             return again
         requeue = self._requeue(options, owner, try_)
-        while True:
-            lock = self._handle(name, options, owner)
-            try:
-                with request_span(ACQUIRE) as span:
-                    self._request(lock, span, try_, options)
-                    with give_up.telling(lock._hold.decided.set) if give_up else contextlib.nullcontext():
-                        lock._take_steps(lock._granting(requeue.left()))
-                    requeue.check_outer_locks()
-                    lock._obtained(span)
-                return lock
-            except BaseException as err:
-                # Undo the acquire on any exception, including Ctrl-C. The caller gets no handle, so the
-                # lock would otherwise stay held for as long as the client lives.
-                lock._undo()
-                if isinstance(err, WaitTimeout) and err.queued and give_up is None:
-                    self._name_holder(err, lock)
-                if not requeue.should_retry(err, [lock]):
-                    raise
-                lock._take_steps(requeue.pause(err, name))
+        trace = start_acquire([name], try_=try_, clock=self._clock)
+        try:
+            while True:
+                lock = self._handle(name, options, owner)
+                try:
+                    with trace.current(name):
+                        self._request(lock, trace, try_, options)
+                        with give_up.telling(lock._hold.decided.set) if give_up else contextlib.nullcontext():
+                            lock._take_steps(lock._granting(requeue.left()))
+                        requeue.check_outer_locks()
+                        lock._obtained()
+                    trace.waited(lock)
+                    trace.held([lock])
+                    return lock
+                except BaseException as err:
+                    # Undo the acquire on any exception, including Ctrl-C. The caller gets no handle, so
+                    # the lock would otherwise stay held for as long as the client lives.
+                    lock._undo()
+                    trace.waited(lock)
+                    if isinstance(err, WaitTimeout) and err.queued and give_up is None:
+                        self._name_holder(err, lock)
+                    if not requeue.should_retry(err, [lock]):
+                        raise
+                    lock._take_steps(requeue.pause(err, name))
+        except BaseException as err:
+            trace.failed(err)
+            raise
 
     def _requeue(self, options: Options, caller: object, try_: bool = False) -> Requeue:
         return Requeue(self, self._sessions.sessions, options.limit, try_, caller)
@@ -408,6 +422,7 @@ class Client(Calls):
         options: Options,
         owner: object,
         left: Callable[[], float | None],
+        trace: AcquireTrace,
         caller: object = None,
     ) -> MultiAcquire:
         """Prepare one attempt of lock_all. hold_at_most is applied later, by MultiAcquire.all."""
@@ -415,8 +430,9 @@ class Client(Calls):
         return MultiAcquire(
             names,
             lambda name: self._handle(name, each, owner, caller),
-            lambda lock, span, try_: self._request(lock, span, try_, each),
+            lambda lock, try_: self._request(lock, trace, try_, each),
             left,
+            trace,
         )
 
     def _name_holder(self, err: WaitTimeout, lock: Lock) -> None:
@@ -473,8 +489,8 @@ class Client(Calls):
                 raise
         return None
 
-    def _request(self, lock: Lock, span: Span, try_: bool, options: Options) -> None:
-        span.set(lock=lock.name, try_=try_)
+    def _request(self, lock: Lock, trace: AcquireTrace, try_: bool, options: Options) -> None:
+        span = trace.requesting(lock)
         ttl = lock._session.core.wanted_ttl
         while True:
             session = lock._session

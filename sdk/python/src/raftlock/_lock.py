@@ -237,11 +237,10 @@ class BaseHandle:
         if change.err is not None:
             raise with_lock_name(self.name, change.err)
 
-    def _obtained(self, span: Span, hand_over: bool = True) -> None:
+    def _obtained(self, hand_over: bool = True) -> None:
         """Return if the lock is held. Otherwise undo the acquire and raise why it is not held."""
         with self._session.mutex:
             self._session.core.locking.obtained(self._hold, hand_over)
-        span.set(outcome="held", token=self._hold.token)
 
     def _undo(self) -> None:
         """Undo the acquire, whatever its outcome."""

@@ -9,12 +9,12 @@ from datetime import timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING
 
+from raftlock._acquire_trace import AcquireTrace
 from raftlock._checks import check_name
 from raftlock._errors import HeldError, InvalidError, LostError, QueueFullError, RaftLockError
 from raftlock._event import Event
 from raftlock._lock import GRACE, BaseHandle, Lock, Steps, enter, refuse_async_with, refuse_decorating
 from raftlock._timeouts import is_timeout, time_limit
-from raftlock._trace import ACQUIRE, Span, finishing, start_span
 
 # lock_all pipelines its try-acquires until the session has this many unanswered requests, then sends them one
 # at a time. The value is far below UNANSWERED_MAX, to leave room for concurrent callers.
@@ -42,17 +42,19 @@ class MultiAcquire:
         self,
         names: list[str],
         new_handle: Callable[[str], Lock],
-        request: Callable[[Lock, Span, bool], None],
+        request: Callable[[Lock, bool], None],
         left: Callable[[], float | None],
+        trace: AcquireTrace,
     ) -> None:
-        """request(lock, span, try_) sends an acquire. left returns the seconds left of the timeout."""
+        """request(lock, try_) sends an acquire. left returns the seconds left of the timeout."""
         self._names = names
         self._order = sorted(self._names)
         self._new_handle = new_handle
         self._request = request
         self._left = left
+        self._trace = trace
         self._held: dict[str, Lock] = {}
-        self._pending: dict[str, tuple[Lock, Span]] = {}  # requested, and the answer was not read yet
+        self._pending: dict[str, Lock] = {}  # requested, and the answer was not read yet
         self.last: Lock  # the lock that was requested or awaited last
 
     def steps(self) -> Steps:
@@ -94,21 +96,15 @@ class MultiAcquire:
                 return
 
     def _send(self, name: str, *, try_: bool) -> None:
-        self.last = self._new_handle(name)
-        lock, span = self._pending[name] = self.last, start_span(ACQUIRE)
-        try:
-            self._request(lock, span, try_)
-        except RaftLockError:
-            with finishing(span):
-                raise
+        self.last = self._pending[name] = self._new_handle(name)
+        self._request(self.last, try_)
 
     def _receive(self, name: str) -> Steps:
         """Wait for a lock that was requested, or raise why it was not granted."""
-        lock, span = self._pending[name]
-        self.last = lock
+        lock = self.last = self._pending[name]
         yield from lock._granting(self._left())
-        with finishing(span):
-            lock._obtained(span, hand_over=False)
+        self._trace.waited(lock)
+        lock._obtained(hand_over=False)
         self._held[name] = lock
         del self._pending[name]
 
@@ -129,6 +125,7 @@ class MultiAcquire:
                     hold.handed_over = True
                     if at_most:
                         session.core.holds.limit(hold, at_most, session.core.clock())
+        self._trace.held(self._held.values())
         return [self._held[name] for name in self._names]
 
     def wait(self, event: Event, seconds: float | None) -> bool:
@@ -140,8 +137,10 @@ class MultiAcquire:
 
         This does not wait for the cluster.
         """
-        handles = [*self._held.values(), *(lock for lock, _ in self._pending.values())]
+        handles = [*self._held.values(), *self._pending.values()]
         self._give_back(self._names)
+        if handles:
+            self._trace.waited(self.last)
         return handles
 
     def _give_back(self, names: list[str]) -> None:
@@ -150,9 +149,7 @@ class MultiAcquire:
                 self._held[name]._undo()
                 del self._held[name]
             if name in self._pending:
-                lock, span = self._pending[name]
-                lock._undo()
-                span.abandon()
+                self._pending[name]._undo()
                 del self._pending[name]
 
 

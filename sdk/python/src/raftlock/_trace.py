@@ -23,7 +23,7 @@ except ImportError:
 else:
     _otel, _propagator = trace, TraceContextTextMapPropagator()
 
-ACQUIRE = "raftlock.acquire"  # lasts from a request of lock or try_lock until its grant or failure
+ACQUIRE = "raftlock.acquire"  # lasts from the call of lock, try_lock or lock_all until it returns
 RELEASE = "raftlock.release"  # lasts from the call of release until it returns
 
 
@@ -52,15 +52,29 @@ class Span:
             return  # somebody else holds the lock; that is a normal answer, not an error
         self._span.set_status(_otel.Status(_otel.StatusCode.ERROR, str(err)))
 
-    def abandon(self) -> None:
-        """End the span as "cancelled", if it is still open."""
-        if self._span is not None and self._span.is_recording():
-            self.set(outcome="cancelled")
-            self._span.end()
+    def is_recording(self) -> bool:
+        """Whether the span is sampled, and has not ended."""
+        return self._span is not None and bool(self._span.is_recording())
+
+    def current(self) -> contextlib.AbstractContextManager[object]:
+        """Make this the current span within a with block."""
+        if self._span is None:
+            return _NO_SPAN_BLOCK
+        return trace.use_span(self._span, record_exception=False, set_status_on_exception=False)
+
+    def add_child(self, name: str, start: int, end: int, lock: str) -> None:
+        """Add a finished child to a recording span. Times are those of time.time_ns."""
+        parent, tracer = _otel.set_span_in_context(self._span), _otel.get_tracer("raftlock")
+        tracer.start_span(name, parent, attributes={"raftlock.lock": lock}, start_time=start).end(end)
+
+    def end(self, at: int) -> None:
+        """End the span."""
+        if self._span is not None:
+            self._span.end(at)
 
 
-_NO_SPAN = Span(None, None)
-_NO_SPAN_BLOCK = contextlib.nullcontext(_NO_SPAN)
+NO_SPAN = Span(None, None)
+_NO_SPAN_BLOCK = contextlib.nullcontext(NO_SPAN)
 
 
 def _carrier(context: Any = None) -> dict[str, str]:
@@ -78,16 +92,16 @@ def current_metadata() -> list[tuple[str, str]]:
 def request_span(name: str) -> contextlib.AbstractContextManager[Span]:
     """Start a span that ends with the with block. If the block fails, the span says why."""
     span = start_span(name)
-    return _NO_SPAN_BLOCK if span is _NO_SPAN else finishing(span)
+    return _NO_SPAN_BLOCK if span is NO_SPAN else _finishing(span)
 
 
-def start_span(name: str) -> Span:
-    """Start a span below the current one. The caller must pass it to finishing, or abandon it."""
+def start_span(name: str, at: int | None = None) -> Span:
+    """Start a span below the current one. The caller must end it."""
     if _otel is None:
-        return _NO_SPAN
-    recorded = _otel.get_tracer("raftlock").start_span(name, kind=_otel.SpanKind.CLIENT)
+        return NO_SPAN
+    recorded = _otel.get_tracer("raftlock").start_span(name, kind=_otel.SpanKind.CLIENT, start_time=at)
     if recorded is _otel.INVALID_SPAN:  # OpenTelemetry is installed, but not set up
-        return _NO_SPAN
+        return NO_SPAN
     carrier = _carrier(_otel.set_span_in_context(recorded))  # propagated even for unsampled spans
     if "traceparent" not in carrier:
         return Span(recorded, None)
@@ -96,11 +110,8 @@ def start_span(name: str) -> Span:
 
 
 @contextlib.contextmanager
-def finishing(span: Span) -> Iterator[Span]:
+def _finishing(span: Span) -> Iterator[Span]:
     """End a span with the with block. If the block fails, the span says why."""
-    if span._span is None:
-        yield span
-        return
     with _otel.use_span(span._span, end_on_exit=True, record_exception=False, set_status_on_exception=False):
         try:
             yield span

@@ -22,6 +22,7 @@ The modules:
     granted.py     finds a held lock by its name and owner
     lapses.py      who has lost a lock to an outage, and has not released it yet
     stream.py      the state of the connection
+    delays.py      the times of outages and of an acquire's stages, for traces
     records.py     Hold, Request, Conversion, GiveBack
     acks.py        acknowledgements of the agent's answers
 

@@ -66,7 +66,7 @@ class Core:
         self.wanted_ttl = ttl  # the TTL that was requested last, and not refused
         self._former_ttl = ttl  # the previous wanted_ttl, restored if the change is refused
         self.ttls = TTLs(ttl)
-        self.stream = Stream(where)
+        self.stream = Stream(where, clock)
         self.requests = Requests(self.stream, wake_sender)
         self.holds = Holds(self.requests, self.ttls, self.stream, wake_watcher)
         self.locking = Locking(clock, self.stream, self.requests, self.holds)
@@ -147,7 +147,7 @@ class Core:
         if self.stream.phase is not Phase.READY:
             return None, due
         self.locking.send_backlog()
-        message = self.requests.next_message()
+        message = self.requests.next_message(now)
         return (None, due) if message is None else (self._with_acks(message, frequent=True), 0)
 
     def is_idle(self) -> bool:
@@ -310,7 +310,7 @@ class Core:
         elif kind == "converted":
             self.converting.answered(response.converted, now)
         elif kind == "reach":
-            self.stream.reach = response.reach.reason
+            self.stream.set_reach(response.reach.reason)
             if self.stream.reach in CLUSTER_UNAVAILABLE:
                 self.requests.note_unavailable()
         elif kind == "ended":
@@ -362,6 +362,7 @@ class Core:
     def _not_attached(self, attached: pb.Attached) -> None:
         """Handle a refused Open or Resume: retry on a new stream if possible, else end the session."""
         err = error_for(attached.reason, attached.detail)
+        self.stream.refusal = attached.reason
         if attached.reason in _OPENED_BEFORE and not self._resume:
             self._resume = True  # our earlier Open succeeded, but its answer was lost
         elif attached.reason not in _TRY_AGAIN:

@@ -84,7 +84,7 @@ class Holds:
         stall = self.recent_stall(now)
         if stall:
             return LostError(f"its deadline passed: {stall}")
-        return LostError(self._stream.obstacle("its deadline passed"))
+        return LostError(self._stream.why_expired())
 
     def recent_stall(self, now: int) -> str:
         """Describe a stall of this process within the last TTL, or return "" if there was none.
@@ -249,6 +249,8 @@ class Holds:
         elif state == pb.Standing.STATE_WAITING:
             if hold.state is State.ASKED:
                 hold.state, hold.was_queued = State.WAITING, True
+                if hold.progress is not None:
+                    hold.progress.queued = now
                 self._acquire_answered(hold)
         elif state == pb.Standing.STATE_HELD:
             self._is_held(hold, standing, now)
@@ -300,6 +302,8 @@ class Holds:
         self._acquire_answered(hold)
         hold.state, hold.token, hold.own_deadline = State.HELD, token, deadline
         self.granted.add(hold)
+        if hold.progress is not None:
+            hold.progress.ended = now
         if hold.at_most:
             hold.stop_at = now + hold.at_most
         # If the grant arrives after its own deadline, lose_expired gives the lock back, and the caller

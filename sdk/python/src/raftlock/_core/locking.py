@@ -250,7 +250,7 @@ class Locking:
         if given_up or hold.state is not State.HELD or entry not in hold.entries:
             raise _why_not_held(hold)
         if self._holds.peek_expired(hold, self._clock()):
-            raise with_lock_name(hold.name, LostError("its deadline passed"))
+            raise with_lock_name(hold.name, LostError(self._stream.why_expired()))
         return hold.token
 
     def deadline(self, hold: Hold) -> int:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import enum
 from collections.abc import Callable
 
+from raftlock._core.delays import Progress
 from raftlock._core.ttls import NEVER
 from raftlock._event import Event
 from raftlock._proto import session_pb2 as pb
@@ -46,6 +47,7 @@ class Hold:
         self.seq = 0  # the sequence number of the acquire; 0 until it is requested
         self.token = 0
         self.was_queued = False  # it has waited for another holder
+        self.progress: Progress | None = None  # None unless the call is traced
         self.own_deadline = 0  # the holder deadline without renewals and stop_at, in nanoseconds
         self.renewals: Renewals | None = None  # None while renewals do not extend this hold
         self.at_most = 0  # hold_at_most in nanoseconds; 0: no limit

@@ -155,7 +155,7 @@ class Requests:
             self.acks.add(seq)
             give_back.done.set()
 
-    def next_message(self) -> pb.SessionRequest | None:
+    def next_message(self, now: int) -> pb.SessionRequest | None:
         """Return the next message not yet sent on this stream, and mark it as sent.
 
         Background releases and cancels go first, so that a new acquire cannot overtake the release of the
@@ -177,6 +177,9 @@ class Requests:
             if request is not None and request.stream != self._stream.number:
                 request.stream = self._stream.number
                 self._in_flight.add(request.seq)
+                if request.hold and (progress := request.hold.progress) and not progress.stream:
+                    progress.sent, progress.stream = now, request.stream
+                    progress.ahead = len(self._in_flight) - 1
                 return request.message
         for conversion in self.conversions.values():
             if conversion.stream != self._stream.number:

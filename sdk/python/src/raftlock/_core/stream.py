@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import enum
 
+from raftlock._clock import Clock
+from raftlock._core.delays import NO_AGENT, NO_LEADER, OPEN_SESSION, Outages
 from raftlock._errors import (
     OLD_AGENT,
     NoLeaderError,
@@ -32,7 +34,7 @@ class Phase(enum.Enum):
 class Stream:
     """The current stream, or the last one if there is none now."""
 
-    def __init__(self, where: str) -> None:
+    def __init__(self, where: str, clock: Clock) -> None:
         self.phase = Phase.DOWN
         self.first: list[pb.SessionRequest] = []  # messages to send first in this phase
         self.number = 0  # the first stream has number 1
@@ -41,7 +43,10 @@ class Stream:
         self.reach: int = pb.REASON_UNSPECIFIED
         # The agent is 0.1.0: it supports only exclusive locks, and ignores other requests.
         self.old_agent = False
+        self.refusal: int | None = None  # why the agent refused Open or Resume, until the stream has closed
+        self.outages = Outages()
         self._where = where
+        self._clock = clock
 
     def start(self) -> None:
         """Begin the next stream."""
@@ -52,6 +57,20 @@ class Stream:
     def enter(self, phase: Phase, *first: pb.SessionRequest) -> None:
         """Enter a phase, and queue `first` as its opening messages."""
         self.phase, self.first = phase, list(first)
+        self.outages.enter(self._outage_cause(), self._clock())
+        self.refusal = None
+
+    def set_reach(self, reach: int) -> None:
+        """Note whether the agent can reach a leader and a quorum."""
+        self.reach = reach
+        self.outages.enter(self._outage_cause(), self._clock())
+
+    def _outage_cause(self) -> str:
+        if self.phase is Phase.DOWN and self.refusal is None:
+            return NO_AGENT
+        if self.reach in CLUSTER_UNAVAILABLE or self.refusal in CLUSTER_UNAVAILABLE:
+            return NO_LEADER
+        return "" if self.phase in (Phase.READY, Phase.ENDING) else OPEN_SESSION
 
     def check_supported(self) -> None:
         """Raise UnsupportedError if the agent is 0.1.0, which supports only exclusive locks."""
@@ -63,6 +82,14 @@ class Stream:
         if self.phase in (Phase.READY, Phase.ENDING):
             return doing
         return f"{doing}: no connection to {self._where}: {self.why_down or 'no answer yet'}"
+
+    def why_expired(self) -> str:
+        """Say that a lock's deadline has passed, and which outage kept it from being renewed."""
+        why = self.obstacle("its deadline passed")
+        if self.phase is not Phase.DOWN and self.reach in CLUSTER_UNAVAILABLE:
+            missing = "leader" if self.reach == pb.REASON_NO_LEADER else "quorum"
+            why += f" while the agent could reach no {missing}"
+        return why
 
     def outage(self) -> str:
         """Say why requests cannot reach the cluster, or return "" if they can."""
