@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
+from conftest import eventually
 from fake import FakeClient, story
 from test_requeue import end_session
 
@@ -133,3 +134,20 @@ def test_only_the_task_that_lost_a_lock_fails(redis: bool) -> None:
     assert isinstance(nested, raftlock.SessionEndedError | raftlock.LostError | raftlock.ExpiredError)
     assert single
     assert not isinstance(single, Exception)
+
+
+def test_a_blocking_call_in_a_task_that_lost_a_lock() -> None:
+    def expire(agent: Agent) -> None:
+        reader = agent.client()
+        eventually(lambda: reader.get("inner").waiters)
+        agent.expire()
+
+    async def main(agent: Agent) -> None:
+        await agent.async_client().lock("outer")
+        with pytest.raises((raftlock.SessionEndedError, raftlock.LostError, raftlock.ExpiredError)):
+            agent.client().lock("inner", timeout=60)
+
+    with Agent() as agent, ThreadPoolExecutor() as pool:
+        pool.submit(agent.client().lock, "inner").result()
+        pool.submit(expire, agent)
+        asyncio.run(main(agent))

@@ -7,6 +7,7 @@ import threading
 from collections.abc import Iterator
 from contextvars import ContextVar
 
+from raftlock._adapting import current_caller
 from raftlock._clock import Clock
 from raftlock._session import running_sessions
 from raftlock._work import running_work
@@ -32,8 +33,7 @@ class OuterLocks:
     """
 
     def __init__(self, caller: object, clock: Clock) -> None:
-        self._caller = caller
-        self._thread = threading.current_thread()
+        self._callers = caller, current_caller(), threading.current_thread()
         self._works = running_work()
         self._sessions = [] if _campaigning.get() else running_sessions()
         self._began = clock()
@@ -41,7 +41,7 @@ class OuterLocks:
     def lost(self) -> bool:
         """Whether an outage or a pause has cost one of them, and its handle is not released yet."""
         jobs = [work.lock._hold.caller for work in self._works if not work.over.is_set()]
-        callers = [self._caller, self._thread, *(caller() for caller in jobs if caller)]
+        callers = [*self._callers, *(caller() for caller in jobs if caller)]
         for session in self._sessions:
             with session.mutex:
                 now = session.core.clock()
