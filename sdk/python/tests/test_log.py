@@ -98,3 +98,29 @@ forked.append(True)
 
 def test_each_process_writes_its_own_lines_before_it_exits() -> None:
     assert outputs(script(FORKS)) == ("", "child\nfirst\nsecond\n")
+
+
+WORKER = """
+import logging, multiprocessing, time
+from raftlock import _log
+_log.FLUSH_TIMEOUT = 30
+_log.log.addFilter(lambda record: time.sleep(0.1) or True)
+multiprocessing.get_context("fork").Process(target=_log.log_later, args=[logging.WARNING, "last"]).start()
+"""
+
+
+def test_a_child_of_multiprocessing_writes_its_lines() -> None:
+    assert outputs(script(WORKER)) == ("", "last\n")
+
+
+def test_a_handler_that_closes_a_client_does_not_wait_for_itself(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftlock._log.FLUSH_TIMEOUT", 60)
+    closed = threading.Event()
+
+    def close(record: logging.LogRecord) -> None:
+        raftlock.Client().close()
+        closed.set()
+
+    monkeypatch.setattr("raftlock._log.log.handle", close)
+    log_later(logging.WARNING, "lost")
+    assert closed.wait(20)

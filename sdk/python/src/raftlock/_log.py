@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import _thread
 import atexit
+import contextlib
 import logging
 import sys
 import threading
@@ -34,6 +35,7 @@ class _Queue:
         self._lines: deque[Callable[[], None]] = deque()
         self._dropped = 0
         self._writing = threading.Lock()  # taken while there is a writer; nobody waits for it
+        self._writer: int | None = None  # the identifier of its thread
         self._progress_at = 0.0  # when the writer was started, or began its current line
 
     def put(self, write: Callable[[], None]) -> None:
@@ -44,6 +46,8 @@ class _Queue:
         self._ensure_writer()
 
     def flush(self) -> None:
+        if self._writer == threading.get_ident():  # a handler closes a client
+            return
         began = time.monotonic()
         if not self._ensure_writer() and self._writing.acquire(blocking=False):
             self._write()
@@ -70,6 +74,7 @@ class _Queue:
 
     def _write(self) -> None:
         try:
+            self._writer = threading.get_ident()
             while self._lines or self._dropped:
                 if self._process != this_process():  # under gevent, this thread survives a fork
                     return
@@ -79,6 +84,7 @@ class _Queue:
                 except Exception:  # of a filter or a handler
                     traceback.print_exc()
         finally:
+            self._writer = None
             self._writing.release()
         self._ensure_writer()  # for a line that came just before the release
 
@@ -136,3 +142,8 @@ def divert_log(name: str, when: Callable[[], bool]) -> None:
 def flush_log() -> None:
     """Wait briefly until the queued lines are written. Do not wait for a handler that is stuck already."""
     _queue().flush()
+
+
+# A forked child of multiprocessing skips atexit, but runs the exit functions of threading.
+with contextlib.suppress(AttributeError, RuntimeError):  # RuntimeError: the exit has begun
+    threading._register_atexit(flush_log)  # type: ignore[attr-defined]
