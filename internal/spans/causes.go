@@ -28,7 +28,7 @@ var ranking = []Cause{
 	{Span: "replicate", Text: "replicating to the voters' disks"},
 	{Span: "apply", Text: "changing the leader's state"},
 	{Span: "queue", Text: "waiting for the leader's earlier disk writes"},
-	{Span: "backlog", Text: "in the agent's backlog"},
+	{Span: "backlog", Text: "in the backlog"},
 	{Span: "forward", Text: "waiting for the leader's answer"},
 	{Text: "outside any recorded step"},
 }

@@ -22,7 +22,7 @@ func TestSummaryBeginsWithTheMainCause(t *testing.T) {
 		below spans
 		want  string
 	}{
-		{"the backlog", spans{step("serve", "backlog", 10, 20)}, "10.00s of it in the agent's backlog"},
+		{"the backlog", spans{step("serve", "backlog", 10, 20)}, "10.00s of it in the backlog"},
 		{"a blank", spans{step("serve", "forward", 19, 20)}, "9.00s of it outside any recorded step; 1.00s of it waiting for the leader's answer"},
 		{"an election", spans{step("serve", "forward", 10, 20), step("serve", "no leader", 10, 20)}, "10.00s of it with no leader"},
 		{"an election in a wait", spans{step("serve", "wait", 10, 20, ann...), step("serve", "no leader", 12, 20)},
