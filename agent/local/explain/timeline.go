@@ -78,6 +78,14 @@ func (t *Timeline) Answered(f *linkpb.Proposed) {
 	}
 }
 
+// Holder returns the holder that the acquire has met first, or nil.
+func (t *Timeline) Holder() *command.Holder {
+	if t == nil {
+		return nil
+	}
+	return t.holder
+}
+
 // End ends the Timeline, and logs it if it was slow. outcome is a label of package measure. A subject without a
 // lock is the opening of a session, for which an SDK's first acquire waits.
 func (t *Timeline) End(outcome string, now time.Duration, subject func() Subject) {

@@ -91,7 +91,7 @@ func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duratio
 		s.meter.queued(e)
 		if !e.answered {
 			e.answered = true
-			s.sendAnswer(&api.Answer{Seq: e.seq, Reason: api.Reason_REASON_OK, Standing: statusOf(s, e, st)})
+			s.sendAnswer(&api.Answer{Seq: e.seq, Reason: api.Reason_REASON_OK, Detail: holderText(e.timeline.Holder()), Standing: statusOf(s, e, st)})
 		}
 	case command.Standing_STATE_HELD:
 		news := st.Asked && (!e.asked || e.why != st.Reason || e.by != st.By)
@@ -252,6 +252,15 @@ func heldText(r *command.Result) string {
 		return text
 	}
 	return r.Detail
+}
+
+// holderText names the holder behind which an acquire has queued, for the error of a wait that times out.
+// It returns "" if the holder is unknown. Whoever may take a lock may also read its holder.
+func holderText(h *command.Holder) string {
+	if h.GetOwner() == "" {
+		return ""
+	}
+	return fmt.Sprintf("%q with token %d", h.Owner, h.Token)
 }
 
 // limitText returns the error text for an acquire that hit the session's lock limit or the lock's
