@@ -30,6 +30,7 @@ func (s *Session) popBacklog() (*Lock, *unsent) {
 	l := s.backlog.Pop(nil)
 	u := l.unsent
 	l.unsent = nil
+	l.times.leaveBacklog()
 	return l, u
 }
 
@@ -37,6 +38,7 @@ func (s *Session) popBacklog() (*Lock, *unsent) {
 func (s *Session) withdraw(l *Lock, cause error) error {
 	s.backlog.Remove(l.unsent.place)
 	l.unsent = nil
+	l.times.leaveBacklog()
 	err := s.cancelledErrorLocked("", AppliedNo, cause)
 	s.failAcquire(l, err)
 	return err

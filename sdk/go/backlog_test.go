@@ -20,7 +20,7 @@ func TestLocksBeyondTheLimitWaitInTheirOrder(t *testing.T) {
 		f.breakStream()
 		synctest.Wait()
 		start := func(name string) pendingAcquire {
-			return s.startAcquire(t.Context(), newLockRequest(&raftlockv1.Acquire{Lock: name}, nil))
+			return s.startAcquire(t.Context(), newLockRequest(&raftlockv1.Acquire{Lock: name}, nil), nil)
 		}
 		for i := range unansweredMax {
 			start(fmt.Sprint("first/", i))

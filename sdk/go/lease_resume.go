@@ -25,6 +25,7 @@ func (s *Session) attachMessage() *message {
 	clear(s.inFlight)
 	s.phase, s.queue, s.named = phaseAttaching, nil, nil
 	s.reach = raftlockv1.Reason_REASON_UNSPECIFIED // a new stream reports NO_LEADER or NO_QUORUM again
+	s.noteObstacle()
 	if !s.resume {
 		if s.attachSeq == 0 {
 			s.lastSeq++

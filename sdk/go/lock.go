@@ -7,8 +7,6 @@ import (
 	"log/slog"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
@@ -34,13 +32,15 @@ type Lock struct {
 	lost    chan struct{}
 	revoked chan struct{}
 	asked   chan struct{}
-	again   *Lock // the original handle if this one came from LockAgain, or nil
-	atLeast bool  // requested with a minimum time (WithHoldAtLeast)
+	again   *Lock         // the original handle if this one came from LockAgain, or nil
+	atLeast bool          // requested with a minimum time (WithHoldAtLeast)
+	times   *requestTimes // nil unless the span of the acquire is recorded
 
 	// The session's mutex guards these.
 	state         lockState
 	unsent        *unsent       // not nil while the acquire is in the backlog, and has no sequence number
 	inHolds       *list.Element // its place in Session.held, while it is there
+	behind        string        // the holder when the wait began, if the agent has named it
 	token         uint64
 	deadline      time.Duration     // read it with holderDeadline, which adds later renewals
 	granted       time.Duration     // when this process got the grant, or last extended it
@@ -87,30 +87,30 @@ func (s *Session) acquire(ctx context.Context, a *raftlockv1.Acquire, opts []Loc
 	if s.forked() {
 		return nil, ErrForked
 	}
-	return s.startAcquire(ctx, newLockRequest(a, opts)).wait(ctx)
+	t := startCallTrace(ctx, s.tracer, a.Lock, a.Try)
+	l, err := s.startAcquire(ctx, newLockRequest(a, opts), t).wait(ctx)
+	t.end(err)
+	return l, err
 }
 
 // pendingAcquire is an acquire in progress. Its method wait must be called exactly once.
 type pendingAcquire struct {
-	span trace.Span
-	name string
-	lock *Lock
-	err  error // why the lock could not be requested
-	part bool  // the lock is one of several, which LockAll returns later
+	trace *callTrace
+	name  string
+	lock  *Lock
+	err   error // why the lock could not be requested
+	part  bool  // the lock is one of several, which LockAll returns later
 }
 
 // startAcquire requests a lock, and does not wait.
-func (s *Session) startAcquire(ctx context.Context, r lockRequest) pendingAcquire {
+func (s *Session) startAcquire(ctx context.Context, r lockRequest, t *callTrace) pendingAcquire {
 	a, err := r.acquire, r.err
-	span, t := s.startSpan(ctx, spanAcquire)
-	if span.IsRecording() {
-		span.SetAttributes(attrLock.String(a.Lock), attrTry.Bool(a.Try))
-	}
+	parent, times := t.requesting(s, r.name, a)
 	var l *Lock
 	if err == nil {
-		l, err = s.requestLock(ctx, a, r.atMost, t)
+		l, err = s.requestLock(ctx, a, r.atMost, parent, times)
 	}
-	return pendingAcquire{span: span, name: a.Lock, lock: l, err: err}
+	return pendingAcquire{trace: t, name: a.Lock, lock: l, err: err}
 }
 
 // wait waits for the lock until ctx ends.
@@ -119,16 +119,16 @@ func (a pendingAcquire) wait(ctx context.Context) (*Lock, error) {
 	if err == nil {
 		l.awaitDecision(ctx)
 		err = l.session.finishAcquire(ctx, l, a.part)
+		a.trace.decided(l, err)
 	}
 	if err != nil {
 		l, err = nil, fmt.Errorf("lock %q: %w", a.name, err)
 	}
-	endAcquireSpan(a.span, l, err)
 	return l, err
 }
 
 // requestLock creates the request for the lock.
-func (s *Session) requestLock(ctx context.Context, a *raftlockv1.Acquire, atMost time.Duration, t *raftlockv1.Trace) (*Lock, error) {
+func (s *Session) requestLock(ctx context.Context, a *raftlockv1.Acquire, atMost time.Duration, t *raftlockv1.Trace, times *requestTimes) (*Lock, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.loseExpired(s.cfg.clock())
@@ -147,12 +147,13 @@ func (s *Session) requestLock(ctx context.Context, a *raftlockv1.Acquire, atMost
 			"the session has %d unanswered requests, which is the limit: try again later, or call Lock, which waits", unansweredMax))
 	}
 	l := &Lock{session: s, name: a.Lock, atLeast: a.Terms.GetLeastNanos() > 0, atMost: atMost, decided: make(chan struct{}),
-		lost: make(chan struct{}), revoked: make(chan struct{}), asked: make(chan struct{})}
+		lost: make(chan struct{}), revoked: make(chan struct{}), asked: make(chan struct{}), times: times}
 	l.makeContext(ctx)
 	if s.hasRoom() {
 		s.sendAcquire(l, a, t)
 	} else {
 		l.unsent = &unsent{acquire: a, trace: t, place: s.backlog.Push(l.name, l)}
+		times.enterBacklog()
 	}
 	return l, nil
 }
@@ -203,7 +204,7 @@ func (s *Session) finishAcquire(ctx context.Context, l *Lock, part bool) error {
 		// The request was already in the lock's queue. Name the holder as the cause, even if the agent
 		// cannot reach a leader now.
 		err = cancelledError(raftlockv1.Reason_REASON_OK, AppliedUnknown,
-			fmt.Errorf("%s: %w", s.holderOf(l.name), s.withConnectionErrorLocked(ctx.Err())))
+			fmt.Errorf("%s: %w", s.holderOf(l), s.withConnectionErrorLocked(ctx.Err())))
 	case !r.sent:
 		err.Applied = AppliedNo
 	}
@@ -223,9 +224,12 @@ func (s *Session) finishAcquire(ctx context.Context, l *Lock, part bool) error {
 }
 
 // holderOf describes the holder of a lock, for the error of a wait that timed out.
-func (s *Session) holderOf(name string) string {
-	if s.heldLock(name) != nil {
+func (s *Session) holderOf(l *Lock) string {
+	if s.heldLock(l.name) != nil {
 		return "this session holds it itself, in this goroutine or another one (nested calls need LockAgain)"
+	}
+	if l.behind != "" { // asking for the present holder would delay the call beyond its deadline
+		return fmt.Sprintf("somebody else holds it (%s, when the wait began)", l.behind)
 	}
 	return "somebody else holds it"
 }

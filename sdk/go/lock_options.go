@@ -101,6 +101,7 @@ func invalidOption(err error) LockOption {
 
 // lockRequest is a request for a lock, with its options applied.
 type lockRequest struct {
+	name    string              // as the caller gave it
 	acquire *raftlockv1.Acquire // the part that is sent to the agent
 	atMost  time.Duration       // WithHoldAtMost; 0 means no limit
 	err     error               // why the request is invalid
@@ -122,14 +123,14 @@ func requestOf(a *raftlockv1.Acquire) *lockRequest {
 // newLockRequest applies the options to a, and validates the result.
 func newLockRequest(a *raftlockv1.Acquire, opts []LockOption) lockRequest {
 	if len(opts) == 0 {
-		return lockRequest{acquire: a, err: checkName(a.Lock)}
+		return lockRequest{name: a.Lock, acquire: a, err: checkName(a.Lock)}
 	}
-	r := &lockRequest{acquire: a}
+	r := &lockRequest{name: a.Lock, acquire: a}
 	requestsInProgress.Store(a, r)
 	defer requestsInProgress.Delete(a)
 	for i, o := range opts {
 		if o == nil {
-			return lockRequest{acquire: a, err: invalid("option %d is nil", i+1)}
+			return lockRequest{name: r.name, acquire: a, err: invalid("option %d is nil", i+1)}
 		}
 		o(a)
 	}

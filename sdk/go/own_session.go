@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
@@ -30,23 +32,23 @@ type ownSession struct {
 //
 // Errors: those of Session.Lock and Client.Session, but ErrClosed instead of ErrSessionEnded.
 func (c *Client) Lock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
-	return c.take(ctx, (*Session).Lock, waitingCall, name, opts)
+	return c.take(ctx, exclusiveLock, waitingCall, name, opts)
 }
 
 // TryLock is Session.TryLock in the client's own session; see Client.Lock. Like every lock call, it
 // waits for the agent and the cluster until ctx ends.
 func (c *Client) TryLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
-	return c.take(ctx, (*Session).TryLock, tryCall, name, opts)
+	return c.take(ctx, exclusiveLock, tryCall, name, opts)
 }
 
 // RLock is Session.RLock in the client's own session; see Client.Lock.
 func (c *Client) RLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
-	return c.take(ctx, (*Session).RLock, waitingCall, name, opts)
+	return c.take(ctx, sharedLock, waitingCall, name, opts)
 }
 
 // TryRLock is Session.TryRLock in the client's own session; see Client.Lock.
 func (c *Client) TryRLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
-	return c.take(ctx, (*Session).TryRLock, tryCall, name, opts)
+	return c.take(ctx, sharedLock, tryCall, name, opts)
 }
 
 // LockAgain is Session.LockAgain for locks that this client took in its own session; see Client.Lock.
@@ -59,10 +61,19 @@ func (c *Client) LockAgain(ctx context.Context, name string, opts ...LockOption)
 
 // LockAll is Session.LockAll in the client's own session; see Client.Lock.
 func (c *Client) LockAll(ctx context.Context, names []string, opts ...LockOption) (Locks, error) {
-	return inOwnSession(ctx, c, waitingCall, names, opts, func(s *Session) (Locks, error) { return s.LockAll(ctx, names, opts...) })
+	t := startLockAllTrace(ctx, c.tracer(), names)
+	locks, err := inOwnSession(ctx, c, t, waitingCall, names, opts, func(s *Session) (Locks, error) { return s.lockAll(ctx, names, opts, t) })
+	t.end(err, names...)
+	return locks, err
 }
 
-type lockCall = func(*Session, context.Context, string, ...LockOption) (*Lock, error)
+// lockKind says whether a lock call shares its lock.
+type lockKind bool
+
+const (
+	sharedLock    lockKind = true
+	exclusiveLock lockKind = false
+)
 
 // callKind says whether a lock call waits for a holder.
 type callKind bool
@@ -72,15 +83,35 @@ const (
 	tryCall     callKind = false
 )
 
-func (c *Client) take(ctx context.Context, call lockCall, kind callKind, name string, opts []LockOption) (*Lock, error) {
-	return inOwnSession(ctx, c, kind, []string{name}, opts, func(s *Session) (*Lock, error) { return call(s, ctx, name, opts...) })
+func (c *Client) take(ctx context.Context, lock lockKind, kind callKind, name string, opts []LockOption) (*Lock, error) {
+	t := startCallTrace(ctx, c.tracer(), name, kind == tryCall)
+	l, err := inOwnSession(ctx, c, t, kind, []string{name}, opts, func(s *Session) (*Lock, error) {
+		if s.forked() {
+			return nil, ErrForked
+		}
+		a := &raftlockv1.Acquire{Lock: name, Try: kind == tryCall}
+		if lock == sharedLock {
+			a.Terms = sharedTerms()
+		}
+		return s.startAcquire(ctx, newLockRequest(a, opts), t).wait(ctx)
+	})
+	t.end(err)
+	return l, err
+}
+
+// tracer returns the tracer of the client's session, or the one that its next session will have.
+func (c *Client) tracer() trace.Tracer {
+	if s := c.own.ifOpen(); s != nil {
+		return s.tracer
+	}
+	return c.cfg.tracer()
 }
 
 // inOwnSession makes a lock call in the client's session, and repeats it whenever that session ends.
-func inOwnSession[T any](ctx context.Context, c *Client, kind callKind, names []string, opts []LockOption, call func(*Session) (T, error)) (T, error) {
+func inOwnSession[T any](ctx context.Context, c *Client, t *callTrace, kind callKind, names []string, opts []LockOption, call func(*Session) (T, error)) (T, error) {
 	var taken T
 	for repeated := false; ; repeated = true {
-		s, err := c.openOwnSession(ctx, names, opts)
+		s, err := c.openOwnSession(ctx, t, names, opts)
 		ended := errors.Is(err, ErrNotFound) // it expired while it was opened
 		if err == nil {
 			taken, err = call(s)
@@ -110,7 +141,7 @@ func waitExpired(err error) bool {
 
 // openOwnSession returns the client's session when it is open. If it has to wait, it checks the
 // request for these locks first, so that a mistake is reported without an agent.
-func (c *Client) openOwnSession(ctx context.Context, names []string, opts []LockOption) (*Session, error) {
+func (c *Client) openOwnSession(ctx context.Context, t *callTrace, names []string, opts []LockOption) (*Session, error) {
 	if s := c.own.ifOpen(); s != nil && ctx.Err() == nil {
 		return s, nil
 	}
@@ -121,6 +152,7 @@ func (c *Client) openOwnSession(ctx context.Context, names []string, opts []Lock
 	}
 	s, err := c.startOwnSession()
 	if err == nil {
+		t.useSession(s)
 		err = s.awaitOpen(ctx)
 	}
 	if refusal, ok := errors.AsType[*errorThatAlsoMatches](err); ok {

@@ -54,6 +54,7 @@ func (s *Session) acquireAnswered(r *request, a *raftlockv1.Answer, now time.Dur
 	st := a.GetStanding()
 	hasStatus := st.GetSeq() == r.seq && st.GetState() != raftlockv1.Standing_STATE_UNSPECIFIED
 	if hasStatus && a.GetReason() == raftlockv1.Reason_REASON_OK {
+		r.lock.behind = a.GetDetail()
 		s.updateLock(st, now)
 		return
 	}
@@ -146,6 +147,7 @@ func (s *Session) nowWaiting(l *Lock) {
 		return
 	}
 	l.state = lockWaiting
+	l.times.enterQueue(s)
 	if r := s.unanswered[l.seq]; r != nil {
 		s.answered(r, nil)
 	}

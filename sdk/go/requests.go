@@ -150,6 +150,7 @@ func (s *Session) sendAll() {
 		s.refuseUnsupported()
 	}
 	s.phase, s.queue = phaseReady, nil
+	s.noteObstacle()
 	for _, seq := range slices.Sorted(maps.Keys(s.giveBacks)) {
 		s.queue = append(s.queue, outgoing{message: s.giveBacks[seq].message(), giveBack: s.giveBacks[seq]})
 	}

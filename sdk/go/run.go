@@ -48,6 +48,7 @@ func (s *Session) streamClosed(err error) time.Duration {
 	defer s.mu.Unlock()
 	s.phase, s.queue, s.named = phaseDown, nil, nil
 	s.downErr = err
+	s.noteObstacle()
 	pause := s.cfg.redialPause(s.ttls.low(), s.attempt)
 	s.attempt++
 	return pause

@@ -116,6 +116,7 @@ type Session struct {
 	oldAgent     bool              // the agent ignores shared locks, permits and conversions
 	reach        raftlockv1.Reason // whether the agent reaches a leader, as it last reported
 	attachSeq    uint64            // the sequence of the Open or Resume in flight
+	obstacles    []period          // for traces; the last one has not ended
 
 	lastSeq     uint64 // the last sequence number that was used
 	conversions uint64 // the number of the last conversion
@@ -185,6 +186,7 @@ func newSession(cfg config) (*Session, error) {
 	}
 	s.log = cfg.log.With("session", hex.EncodeToString(s.id))
 	s.tracer = cfg.tracer()
+	s.noteObstacle()
 	s.work = managed.Group{Grace: cfg.grace, Log: s.cfg.logger, Lines: cfg.lines, LogsLoss: cfg.log == noLog, Trouble: s.trouble}
 	return s, nil
 }
@@ -446,6 +448,7 @@ func (s *Session) finishLocked(cause error) {
 		ended = e
 	}
 	s.err = ended
+	s.noteObstacle()
 	s.loseAll(ended)
 	for _, g := range s.giveBacks {
 		g.end(ended.maybeApplied())

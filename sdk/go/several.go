@@ -30,6 +30,13 @@ const initialKeepFor = 500 * time.Millisecond
 // Do not call LockAll while you hold one of the locks: it would deadlock. Errors are those of Lock.
 // ErrLost also means that one lock was lost while LockAll waited for another.
 func (s *Session) LockAll(ctx context.Context, names []string, opts ...LockOption) (Locks, error) {
+	t := startLockAllTrace(ctx, s.tracer, names)
+	locks, err := s.lockAll(ctx, names, opts, t)
+	t.end(err, names...)
+	return locks, err
+}
+
+func (s *Session) lockAll(ctx context.Context, names []string, opts []LockOption, t *callTrace) (Locks, error) {
 	if s.forked() {
 		return nil, ErrForked
 	}
@@ -42,7 +49,7 @@ func (s *Session) LockAll(ctx context.Context, names []string, opts ...LockOptio
 		}
 		atMost = r.atMost
 	}
-	c := &collector{session: s, opts: opts, order: slices.Clone(names), held: map[string]*Lock{}, keepFor: initialKeepFor}
+	c := &collector{session: s, trace: t, opts: opts, order: slices.Clone(names), held: map[string]*Lock{}, keepFor: initialKeepFor}
 	err := c.collect(ctx)
 	if err == nil {
 		var locks Locks
@@ -57,6 +64,7 @@ func (s *Session) LockAll(ctx context.Context, names []string, opts ...LockOptio
 // collector is one call of LockAll.
 type collector struct {
 	session *Session
+	trace   *callTrace
 	opts    []LockOption
 	// order has all names, in locking order. While LockAll waits for a lock, it holds only locks that
 	// are earlier in this order.
@@ -89,7 +97,7 @@ func (c *collector) collect(ctx context.Context) error {
 func (c *collector) start(ctx context.Context, a *raftlockv1.Acquire) pendingAcquire {
 	r := newLockRequest(a, c.opts)
 	r.atMost = 0 // finish starts the maximum time, for all locks at once
-	call := c.session.startAcquire(ctx, r)
+	call := c.session.startAcquire(ctx, r, c.trace)
 	call.part = true
 	return call
 }

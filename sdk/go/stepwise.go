@@ -56,7 +56,7 @@ func (w Stepwise) SettingTTL() bool { return w.s.ttlChange != nil }
 // These start the call of the same name, and do not wait for its answer.
 
 func (w Stepwise) Lock(name string, opts ...LockOption) *Lock {
-	return w.s.startAcquire(context.Background(), newLockRequest(&raftlockv1.Acquire{Lock: name}, opts)).lock
+	return w.s.startAcquire(context.Background(), newLockRequest(&raftlockv1.Acquire{Lock: name}, opts), nil).lock
 }
 
 func (w Stepwise) SetTTL(ttl time.Duration) { _, _, _ = w.s.tryRequestTTL(context.Background(), ttl) }

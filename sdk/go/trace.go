@@ -18,11 +18,18 @@ import (
 )
 
 // These are the names of the SDK's spans and of their attributes. The agent's spans use
-// the same attribute names.
+// the same names.
 const (
 	spanScope   = "github.com/raftlock/raftlock/sdk/go"
 	spanAcquire = "raftlock.acquire" // from the call of Lock or TryLock to its return
 	spanRelease = "raftlock.release" // from the call of Unlock to its return
+
+	// Children of a slow acquire.
+	spanNoAgent     = "no agent"
+	spanNoLeader    = "no leader"
+	spanOpenSession = "open session"
+	spanBacklog     = "backlog"
+	spanWait        = "wait"
 
 	attrLock    = attribute.Key("raftlock.lock")
 	attrSession = attribute.Key("raftlock.session")
@@ -49,33 +56,24 @@ func (c *config) tracer() trace.Tracer {
 	return p.Tracer(spanScope)
 }
 
-// startSpan starts the span of a request. It also returns the trace context to send with
-// the request, or nil if the call belongs to no trace. The trace context is sent even if
-// the trace is not sampled, so that the agent does not begin a trace of its own.
-func (s *Session) startSpan(ctx context.Context, name string) (trace.Span, *raftlockv1.Trace) {
-	ctx, span := s.tracer.Start(ctx, name, trace.WithSpanKind(trace.SpanKindClient))
+// startReleaseSpan starts the span of Unlock.
+func (l *Lock) startReleaseSpan(ctx context.Context) trace.Span {
+	_, span := l.session.tracer.Start(ctx, spanRelease, trace.WithSpanKind(trace.SpanKindClient))
 	if span.IsRecording() {
-		span.SetAttributes(attrSession.String(hex.EncodeToString(s.id)))
+		span.SetAttributes(attrSession.String(hex.EncodeToString(l.session.id)), attrLock.String(l.name))
 	}
-	if !span.SpanContext().IsValid() {
-		return span, nil
-	}
-	c := &propagation.MapCarrier{}
-	propagation.TraceContext{}.Inject(ctx, c)
-	return span, &raftlockv1.Trace{Traceparent: c.Get("traceparent"), Tracestate: c.Get("tracestate")}
+	return span
 }
 
-// endAcquireSpan ends the span of Lock or TryLock and records the result.
-func endAcquireSpan(span trace.Span, l *Lock, err error) {
-	defer span.End()
-	switch {
-	case !span.IsRecording():
-	case err != nil:
-		recordFailure(span, err)
-	default:
-		token, _ := l.Token() // 0 if it is lost already
-		span.SetAttributes(attrOutcome.String("held"), attrToken.Int64(int64(token)))
+// traceContext returns what a request carries of its span, or nil if that belongs to no trace. It is
+// sent even if the trace is not sampled, so that the agent does not begin a trace of its own.
+func traceContext(span trace.Span) *raftlockv1.Trace {
+	if span == nil || !span.SpanContext().IsValid() {
+		return nil
 	}
+	c := propagation.MapCarrier{}
+	propagation.TraceContext{}.Inject(trace.ContextWithSpan(context.Background(), span), c)
+	return &raftlockv1.Trace{Traceparent: c.Get("traceparent"), Tracestate: c.Get("tracestate")}
 }
 
 func endReleaseSpan(span trace.Span, err error) {

@@ -105,7 +105,7 @@ func TestTraceIsRepeated(t *testing.T) {
 		f.with(func() { f.deaf = false })
 		f.breakStream()
 		l := <-got
-		want := parentOf(r.Ended()[0].SpanContext())
+		want := parentOf(r.Started()[0].SpanContext())
 		if sent := f.sentTraces("acquire"); !slices.Equal(sent, []string{want, want}) {
 			t.Errorf("sent within %v, want twice %v", sent, want)
 		}

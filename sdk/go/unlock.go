@@ -7,6 +7,7 @@ import (
 	"time"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/traceparent"
 )
 
 // Unlock releases the lock and returns when the cluster has applied that. As soon as
@@ -28,11 +29,8 @@ func (l *Lock) Unlock(ctx context.Context) error {
 	if s.forked() {
 		return ErrForked
 	}
-	span, t := s.startSpan(ctx, spanRelease)
-	if span.IsRecording() {
-		span.SetAttributes(attrLock.String(l.name))
-	}
-	err := l.unlock(ctx, t)
+	span := l.startReleaseSpan(ctx)
+	err := l.unlock(ctx, traceContext(span))
 	endReleaseSpan(span, err)
 	return err
 }
@@ -46,7 +44,7 @@ func (l *Lock) Unlock(ctx context.Context) error {
 // quotas, and TryLock may find it held.
 func (l *Lock) StartUnlock() {
 	if !l.session.forked() {
-		_, _, _ = l.startRelease(nil)
+		_, _, _ = l.startRelease(traceContext(traceparent.Span(l.ctx)))
 	}
 }
 

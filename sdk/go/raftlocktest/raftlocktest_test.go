@@ -189,3 +189,20 @@ func expectFailure(t *testing.T, name, want string, test func(testing.TB)) {
 		t.Errorf("%s: it says %q, and not %q", name, f.said, want)
 	}
 }
+
+func TestWaitThatIsGivenUpNamesTheHolder(t *testing.T) {
+	client := raftlocktest.Start(t).Client()
+	held, err := client.Acquire(t.Context(), raftlock.PlainAcquire{Lock: "a", Owner: "backup", TTL: 10 * time.Minute})
+	expect(t, err, nil)
+	// On a busy machine, a short wait can end before the request is in the queue.
+	for wait := 50 * time.Millisecond; wait < time.Minute && !strings.Contains(fmt.Sprint(err), "holds it"); wait *= 2 {
+		ctx, cancel := context.WithTimeout(t.Context(), wait)
+		_, err = client.Lock(ctx, "a")
+		cancel()
+	}
+	expect(t, err, context.DeadlineExceeded)
+	expect(t, err, raftlock.ErrCancelled)
+	if want := fmt.Sprintf(`somebody else holds it ("backup" with token %d, when the wait began)`, held.Token); !strings.Contains(err.Error(), want) {
+		t.Errorf("got %q, want %q in it", err, want)
+	}
+}
