@@ -28,8 +28,14 @@ type typed struct {
 // types starts the CLI, which uses the agent's socket.
 func (a *agent) types(t testing.TB, args ...string) *typed {
 	t.Helper()
+	return a.typesWith(t, nil, args...)
+}
+
+// typesWith is types with more variables.
+func (a *agent) typesWith(t testing.TB, env []string, args ...string) *typed {
+	t.Helper()
 	p := &typed{t: t, args: args, cmd: exec.Command(program(t, toolProgram), args...)}
-	p.cmd.Env = append(environment(), "RAFTLOCK_SOCKET="+a.socket)
+	p.cmd.Env = append(append(environment(), env...), "RAFTLOCK_SOCKET="+a.socket)
 	p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.errors
 	p.cmd.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL}
 	var err error

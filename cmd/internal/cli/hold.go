@@ -16,6 +16,7 @@ import (
 
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/internal/traceparent"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -76,7 +77,7 @@ func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
 			}
 			return nil
 		}
-		if _, failed := c.Release(ctx, raftlock.PlainRelease{Lock: l.Name, Owner: l.Owner, Token: l.Token}); failed != nil {
+		if _, failed := c.Release(traceparent.Continue(ctx), raftlock.PlainRelease{Lock: l.Name, Owner: l.Owner, Token: l.Token}); failed != nil {
 			return exit(exitcode.NotAcquired, fmt.Errorf("%w; the release failed too (%v), so the lock may stay taken until its TTL ends", err, failed))
 		}
 		return exit(exitcode.NotAcquired, fmt.Errorf("%w; the lock was released, try again later", err))

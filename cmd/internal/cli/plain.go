@@ -14,6 +14,7 @@ import (
 	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/internal/traceparent"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -241,7 +242,7 @@ Exit status 76: OWNER did not hold the lock, or not with this token.`,
 				return err
 			}
 			return g.call(cmd, 0, func(ctx context.Context, c *raftlock.Client) error {
-				l, err := c.Release(ctx, req)
+				l, err := c.Release(traceparent.Continue(ctx), req)
 				if err != nil || !g.json {
 					return adviseIfUnknown(err, "the lock may or may not have been released: check with raftlock get, or repeat the command with --token")
 				}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/traceparent"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -21,12 +22,12 @@ const repeatPause = 100 * time.Millisecond
 // the same owner and request id, so the wait keeps its place if its lease has lasted.
 func acquireOrWait(ctx context.Context, c *raftlock.Client, req raftlock.PlainAcquire) (raftlock.PlainLock, error) {
 	if req.Wait == 0 {
-		return c.Acquire(ctx, req)
+		return c.Acquire(traceparent.Continue(ctx), req)
 	}
 	req.RequestID = cmp.Or(req.RequestID, rand.Text())
 	until := time.Now().Add(req.Wait)
 	for repeated := false; ; repeated = true {
-		l, err := c.Acquire(ctx, req)
+		l, err := c.Acquire(traceparent.Continue(ctx), req)
 		if failed, ok := errors.AsType[*raftlock.Error](err); ok && repeated && !errors.Is(err, raftlock.ErrHeld) {
 			failed.Applied = raftlock.AppliedUnknown // an earlier attempt may have got the lock
 			err = explained{strings.ReplaceAll(err.Error(), "; applied: no", ""), err}

@@ -16,6 +16,7 @@ import (
 	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	"github.com/raftlock/raftlock/internal/resumes"
+	"github.com/raftlock/raftlock/internal/traceparent"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -121,7 +122,7 @@ func (r *run) queue(ctx context.Context, take func(*raftlock.Session) taker) (*r
 		r.opened(session, resumed)
 	}
 	options := append(r.cfg.Terms.options(), raftlock.WithPriority(r.cfg.Priority), raftlock.WithMetadata(r.cfg.Metadata))
-	lock, err := take(session)(ctx, r.cfg.Lock, options...)
+	lock, err := take(session)(traceparent.Continue(ctx), r.cfg.Lock, options...)
 	if err == nil {
 		return session, lock, nil
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/traceparent"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -96,7 +97,7 @@ const releasePause = 500 * time.Millisecond
 // release releases the lock. It tries again until ctx ends, for example while the agent restarts.
 func (h BackgroundHolder) release(ctx context.Context, client *raftlock.Client) error {
 	for {
-		_, err := client.Release(ctx, raftlock.PlainRelease{Lock: h.Lock, Owner: h.Owner, Token: h.Token})
+		_, err := client.Release(traceparent.Continue(ctx), raftlock.PlainRelease{Lock: h.Lock, Owner: h.Owner, Token: h.Token})
 		if err == nil || isLost(err) {
 			return nil
 		}
