@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/explain"
 	"github.com/raftlock/raftlock/agent/local/uplink"
+	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
@@ -50,12 +51,27 @@ func (c *Client) endTimeline(ctx context.Context, w *wait, r Reply, outcome stri
 	})
 }
 
+// noteRefused notes a refused renewal or release. If the hold is gone before its deadline, its owner was not late.
+func (c *Client) noteRefused(id fsm.ID, token uint64, code command.Code) {
+	if code != command.Code_CODE_NOT_HELD && code != command.Code_CODE_NOT_OWNER && code != command.Code_CODE_STALE_TOKEN {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if x := c.holds.held[id]; x.token == token && c.cfg.Clock() < x.deadline {
+		x.endedEarly = true
+		c.holds.held[id] = x
+	}
+}
+
 // explainEnd logs that a hold has ended without a release through this agent.
 func (c *Client) explainEnd(x hold, now time.Duration) {
 	r, s := c.cfg.Explain, explain.Subject{Lock: x.lock, Token: x.token, Owner: x.owner, Caller: x.caller}
 	switch {
 	case x.revoked:
 		r.Lost(s, explain.Revoked, now)
+	case x.endedEarly:
+		r.Lapsed(s, explain.Unknown, now)
 	case now >= x.deadline:
 		r.Lapsed(s, cmp.Or(r.OutageBefore(x.deadline, x.ttl, now), explain.NotRenewed), now)
 	}

@@ -5,9 +5,11 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/explain"
+	"github.com/raftlock/raftlock/fsm/command"
 )
 
 func TestTheLogExplainsAPlainLock(t *testing.T) {
@@ -42,6 +44,19 @@ func TestTheLogExplainsAPlainLock(t *testing.T) {
 		`another agent" lock=x token=1 cause=not_renewed owner=o`: func(s *cluster) {
 			s.try(s.t.Context(), "x")
 			s.grant(s.proposal())
+			s.pass(time.Minute)
+			s.c.Retry()
+		},
+		`another agent" lock=x token=1 cause=unknown owner=o`: func(s *cluster) { // as after force-release --now
+			s.try(s.t.Context(), "x")
+			s.grant(s.proposal())
+			renew := &command.PlainRenew{Lock: "x", Owner: "o", Token: 1, TtlNanos: command.TTLNanosMin}
+			go func() {
+				_, _ = s.c.Propose(s.t.Context(), &command.Command{Kind: &command.Command_PlainRenew{PlainRenew: renew}})
+			}()
+			synctest.Wait()
+			s.applied(s.proposal(), &command.Result{Code: command.Code_CODE_NOT_HELD})
+			synctest.Wait()
 			s.pass(time.Minute)
 			s.c.Retry()
 		},

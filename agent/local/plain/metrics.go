@@ -28,16 +28,17 @@ type holdTable struct {
 }
 
 type hold struct {
-	lock     string
-	owner    string
-	token    uint64
-	deadline time.Duration
-	ttl      time.Duration
-	granted  time.Duration // 0: granted elsewhere, or before this agent's start
-	seen     time.Duration // when it was first acquired or renewed here; put sets it
-	applied  uint64        // the leader's applied index in its last answer; 0: not known
-	revoked  bool
-	caller   audit.Caller // who acquired or renewed it last
+	lock       string
+	owner      string
+	token      uint64
+	deadline   time.Duration
+	ttl        time.Duration
+	granted    time.Duration // 0: granted elsewhere, or before this agent's start
+	seen       time.Duration // when it was first acquired or renewed here; put sets it
+	applied    uint64        // the leader's applied index in its last answer; 0: not known
+	revoked    bool
+	endedEarly bool         // the leader has said before the deadline that the hold is gone
+	caller     audit.Caller // who acquired or renewed it last
 }
 
 // sweepMin is the table size that triggers the first sweep of expired holds. The next sweep comes
@@ -224,6 +225,7 @@ func (c *Client) measureAnswer(ctx context.Context, cmd *command.Command, r Repl
 	case *command.Command_PlainRenew:
 		switch {
 		case r.Code != command.Code_CODE_OK || len(r.Standings) != 1:
+			c.noteRefused(fsm.PlainID(k.PlainRenew.Owner, k.PlainRenew.Lock), k.PlainRenew.Token, r.Code)
 		case r.Standings[0].Revoked:
 			c.noteRevoked(fsm.PlainID(k.PlainRenew.Owner, k.PlainRenew.Lock), r.Standings[0].Token)
 		default:
@@ -232,6 +234,8 @@ func (c *Client) measureAnswer(ctx context.Context, cmd *command.Command, r Repl
 	case *command.Command_PlainRelease:
 		if r.Released() {
 			c.measureReleased(ctx, k.PlainRelease)
+		} else {
+			c.noteRefused(fsm.PlainID(k.PlainRelease.Owner, k.PlainRelease.Lock), k.PlainRelease.Token, r.Code)
 		}
 	}
 }
