@@ -63,6 +63,22 @@ type wait struct {
 	timeline      *explain.Timeline // the Client's mutex guards it
 }
 
+type queuedKey struct{}
+
+// WhenQueued makes Acquire call f each time the leader says that the request is in its lock's queue.
+func WhenQueued(ctx context.Context, f func()) context.Context {
+	return context.WithValue(ctx, queuedKey{}, f)
+}
+
+// Renews reports whether an acquire by owner would renew a hold that this agent knows.
+func (c *Client) Renews(lock, owner string) bool {
+	id := fsm.PlainID(owner, lock)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h, known := c.holds.held[id]
+	return known && h.deadline > c.cfg.Clock()
+}
+
 // Acquire acquires a lock for a caller without a session (design section 6). With a request id, it
 // queues until the lock is granted or ctx ends. If ctx ends, it cancels the queue entry and returns
 // a *WaitOver. It resends the cancel until it is applied or the entry has certainly expired.
@@ -113,7 +129,7 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 	}
 	for ; ; isNew = false {
 		ask := c.nextRequest(inQueue, w)
-		r, err := c.propose(spans.WaitContext(current()), &call{cmd: w.command(ask), isNew: isNew, timeline: w.timeline})
+		r, err := c.propose(spans.WaitContext(current()), &call{cmd: w.command(ask), isNew: isNew, ofWait: true, timeline: w.timeline})
 		if err == nil && r.Code == command.Code_CODE_RATE_LIMITED && (w.queues || w.granted) {
 			err = ErrQueueFull // the wait keeps its place
 		}
@@ -126,6 +142,9 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 			continue
 		case err == nil && queues(r.Result):
 			w.queues = true
+			if queued, ok := whole.Value(queuedKey{}).(func()); ok {
+				queued()
+			}
 			c.measureQueued(spans.Context(), w)
 			spans.SetHolder(r.whole)
 			spans.Waiting(w.want.Lock, r.Standings[0].Position)
@@ -143,7 +162,7 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 				return Reply{}, ErrUnknown
 			}
 			return r, nil
-		case (w.queues || w.granted) && (errors.Is(err, ErrQueueFull) || errors.Is(err, ErrTooMany)):
+		case (w.queues || w.granted) && errors.Is(err, ErrQueueFull):
 			// Overloaded, but the cluster has the request already: retry after a pause.
 		default:
 			return Reply{}, c.giveUp(current(), w, err)
@@ -236,7 +255,7 @@ func (c *Client) nextRequest(ctx context.Context, w *wait) *command.PlainAcquire
 	ask := proto.CloneOf(w.want)
 	ask.RequestId = w.name.id
 	if !w.granted {
-		ttl := waitTTL + time.Duration(len(c.calls)+len(c.waits))*waitTTLShare
+		ttl := waitTTL + time.Duration(min(len(c.calls)+len(c.waits), callsMax))*waitTTLShare
 		if end, ok := ctx.Deadline(); ok {
 			ttl = min(ttl, max(time.Until(end), 0)+waitAhead)
 		}

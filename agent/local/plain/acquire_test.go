@@ -290,7 +290,7 @@ func TestPlainWaitsOfACrowdCostLittle(t *testing.T) {
 	withCluster(t, func(t *testing.T, s *cluster) {
 		all := []*asker{s.plainlyFor(context.Background(), time.Hour, "r")}
 		s.proposal() // this one was sent, so its successor need not wait in the backlog
-		for len(all) < callsMax/2 {
+		for len(all) < callsMax {
 			all = append(all, s.plainlyFor(context.Background(), time.Hour, "r"))
 		}
 		s.proposals()
@@ -447,7 +447,7 @@ func TestReleasesHaveTheirOwnBound(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		var all []*asker
-		for range callsMax / 2 { // each needs two calls: the wait, and its request to the log
+		for range callsMax {
 			all = append(all, s.plainly("r"))
 		}
 		synctest.Wait()

@@ -15,8 +15,8 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// callsMax limits an agent's plain requests in flight. So that waiters cannot block a release, the
-// limit is doubled for releases, renewals and their reads. Cancels are counted separately.
+// callsMax limits an agent's plain requests in flight. Releases, renewals and their reads have their own
+// limit, which is twice as high, so that neither kind blocks the other. Cancels are counted separately too.
 const callsMax = 4096
 
 // Errors of requests. Each says whether the request may have been applied.
@@ -62,8 +62,10 @@ type call struct {
 	spans    *uplink.Spans
 
 	// isNew is true for the first proposal of an acquire, which may have to wait in the backlog.
-	isNew    bool
-	timeline *explain.Timeline // of its acquire, or nil
+	isNew     bool
+	timeline  *explain.Timeline // of its acquire, or nil
+	ofWait    bool              // it is a proposal of an acquire in Client.waits, which counts in its place
+	countedIn *int              // Client.upkeep or Client.others while it counts there
 	// answersBefore is Client.answers when the call began.
 	answersBefore uint64
 }
@@ -179,10 +181,11 @@ func (c *Client) start(calls ...*call) error {
 	switch {
 	case c.closed:
 		return ErrClosed
-	case len(calls) > 0 && c.load()+len(calls) > calls[0].limit():
+	case len(calls) > 0 && !c.hasRoom(calls[0], len(calls)):
 		return ErrTooMany
 	}
 	for _, x := range calls {
+		c.count(x)
 		c.add(x)
 	}
 	return nil
@@ -224,7 +227,7 @@ func (c *Client) busy(ctx context.Context, x *call) error {
 func (c *Client) withdraw(x *call) (sent bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.calls, x)
+	c.remove(x)
 	x.delivery.Withdraw()
 	x.timeline = nil // a late answer must not extend it
 	if x.isNew {
@@ -233,10 +236,38 @@ func (c *Client) withdraw(x *call) (sent bool) {
 	return x.delivery.MaybeApplied()
 }
 
-// load returns the number of requests that count against callsMax. A wait counts twice while its
-// proposal is in flight. Cancels are excluded, because they have their own limit. The caller holds
-// mu.
-func (c *Client) load() int { return len(c.calls) + len(c.waits) - c.cancelling }
+// load returns the number of requests that count against callsMax. The caller holds mu, as for the next three.
+func (c *Client) load() int { return len(c.waits) + c.others }
+
+// hasRoom reports whether n calls like x may begin.
+func (c *Client) hasRoom(x *call, n int) bool {
+	if x.limit() > callsMax {
+		return c.upkeep+n <= x.limit()
+	}
+	return x.ofWait || c.load()+n <= callsMax
+}
+
+// count counts a call against its limit, until it is removed.
+func (c *Client) count(x *call) {
+	switch {
+	case x.ofWait:
+		return
+	case x.limit() > callsMax:
+		x.countedIn = &c.upkeep
+	default:
+		x.countedIn = &c.others
+	}
+	*x.countedIn++
+}
+
+// remove forgets a call. It may be called again.
+func (c *Client) remove(x *call) {
+	delete(c.calls, x)
+	if x.countedIn != nil {
+		*x.countedIn--
+		x.countedIn = nil
+	}
+}
 
 // limit returns the load above which the call is refused.
 func (x *call) limit() int {

@@ -58,6 +58,8 @@ type Client struct {
 	lastCall uint64 // the number of the newest call
 	// lastName is the counter from which waitName ids are made.
 	lastName   uint64
+	upkeep     int    // number of releases, renewals and their reads
+	others     int    // number of calls that are neither those, nor acquires, nor cancels
 	cancelling int    // number of calls that cancel an abandoned wait
 	applied    uint64 // the highest applied index that a leader has reported
 	// appliedBeforeLink is what applied was when the current link began.

@@ -140,7 +140,7 @@ func (c *Client) queried(x *call, f *linkpb.QueryAnswer) {
 
 func (c *Client) finish(x *call) {
 	if _, open := c.calls[x]; open {
-		delete(c.calls, x)
+		c.remove(x)
 		close(x.done)
 	}
 }

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// shortMax is how many short requests a gate lets run at once. One user's gates together stay within the
-	// limit of package plain.
-	shortMax = 1024
+	// shortMax is how many short requests a gate lets run at once. It is half of the leader's queue, as is the
+	// largest window.
+	shortMax = 2048
 	// queuedLimitMin is the lowest Config.Concurrent at which requests wait. A lower one refuses bursts,
 	// as it has in every release.
 	queuedLimitMin = 256
@@ -43,17 +43,24 @@ func (s *API) gatesOf(identity string) *gates {
 	return g.(*gates)
 }
 
-// pass waits at a gate. Unless it fails, leave must be called when the request has ended.
-func (s *API) pass(ctx context.Context, g *gate, d demand) (leave func(), err error) {
+// holders stands for the connection of all acquires that renew a hold, so that they wait behind no burst of new ones.
+type holders struct{}
+
+// pass waits at a gate. Unless it fails, leave must be called when the request has ended, and lasts before that if
+// it begins to wait for other clients.
+func (s *API) pass(ctx context.Context, g *gate, d demand) (leave, lasts func(), err error) {
 	var connection any
-	if s.cfg.Connection != nil {
+	if d.renews {
+		connection = holders{}
+	} else if s.cfg.Connection != nil {
 		connection = s.cfg.Connection(ctx)
 	}
 	deadline, _ := ctx.Deadline()
 	t := g.arrive(connection, deadline, d)
 	leave = func() { g.leave(t, cancelledEarly(ctx)) }
+	lasts = func() { g.lasts(t) }
 	if t.passed == nil {
-		return leave, nil
+		return leave, lasts, nil
 	}
 	if err := s.awaitPassed(ctx, t); err != nil {
 		leave()
@@ -61,9 +68,9 @@ func (s *API) pass(ctx context.Context, g *gate, d demand) (leave func(), err er
 		if errors.Is(err, context.DeadlineExceeded) {
 			why = cmp.Or(why, plain.ErrBusy)
 		}
-		return nil, errors.Join(why, err)
+		return nil, nil, errors.Join(why, err)
 	}
-	return leave, nil
+	return leave, lasts, nil
 }
 
 // awaitPassed waits until shortly before the caller's deadline. Without one, it waits for as long as a leader is reachable.
@@ -91,7 +98,7 @@ func cancelledEarly(ctx context.Context) bool {
 // pace is pass for a renewal or a release. If its wait ends early, the request goes on without a place: it may still
 // save a lock, or free one whose holder has gone.
 func (s *API) pace(ctx context.Context, g *gate, lock string) (leave func()) {
-	leave, err := s.pass(ctx, g, shortRequest(lock))
+	leave, _, err := s.pass(ctx, g, shortRequest(lock))
 	if err != nil {
 		return func() {}
 	}

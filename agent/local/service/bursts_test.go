@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/agent/local/uplink"
@@ -21,10 +22,11 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/tests/needs"
 	"github.com/raftlock/raftlock/uds/limit"
 )
 
-// busyHost is an agent whose leader agrees to everything, one request after another.
+// busyHost is an agent whose leader answers one request after another. All locks but "held" are free.
 type busyHost struct {
 	standIn
 	t      *testing.T
@@ -32,11 +34,15 @@ type busyHost struct {
 	client *plain.Client
 	reach  api.Reason
 	cost   time.Duration // of one request
+	delay  time.Duration // of each answer, however idle the leader is
 	idleAt time.Time     // when the leader will have answered all; the client's mutex guards it
 	calls  sync.WaitGroup
 }
 
-type connectionKey struct{}
+type (
+	connectionKey struct{}
+	userKey       struct{}
+)
 
 func withBusyHost(t *testing.T, concurrent int, test func(*testing.T, *busyHost)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -48,7 +54,10 @@ func withBusyHost(t *testing.T, concurrent int, test func(*testing.T, *busyHost)
 		h.client.LinkUp(&uplink.Link{Sender: h})
 		h.api = New(h, Config{
 			Clock: clock, Wall: time.Now, Rand: rand.Reader, Log: log,
-			Identity:   func(context.Context) (string, bool) { return "uid:7", true },
+			Identity: func(ctx context.Context) (string, bool) {
+				user, _ := ctx.Value(userKey{}).(int)
+				return fmt.Sprint("uid:", 7+user), true
+			},
 			Connection: func(ctx context.Context) any { return ctx.Value(connectionKey{}) },
 			Limiter:    limit.New(limit.Config{Rate: limit.Off, Burst: limit.Off, Concurrent: concurrent}), Concurrent: concurrent,
 		})
@@ -72,9 +81,12 @@ func (h *busyHost) Send(f *link.Up) {
 		answer.Frame = &linkpb.Down_Proposed{Proposed: &linkpb.Proposed{Id: p.Id, Outcome: linkpb.Proposed_OUTCOME_APPLIED, Result: &command.Result{
 			Code: command.Code_CODE_OK, TtlNanos: uint64(time.Hour), Standings: []*command.Standing{{Token: 1}},
 		}}}
+		if command.PlainAcquireOf(p.Command).GetLock() == "held" {
+			answer.GetProposed().Result.Standings[0] = &command.Standing{State: command.Standing_STATE_WAITING, Position: 1}
+		}
 	}
 	h.idleAt = time.Now().Add(max(time.Until(h.idleAt), 0) + h.cost)
-	time.AfterFunc(time.Until(h.idleAt), func() { h.client.Receive([]*link.Down{answer}) })
+	time.AfterFunc(time.Until(h.idleAt)+h.delay, func() { h.client.Receive([]*link.Down{answer}) })
 }
 
 type burstCall func(s *API, ctx context.Context, lock string) error
@@ -84,6 +96,9 @@ func errorOf[T any](_ T, err error) error { return err }
 var burstCalls = map[string]burstCall{
 	"acquire": func(s *API, ctx context.Context, lock string) error {
 		return errorOf(s.Acquire(ctx, &api.AcquireRequest{Lock: lock, Owner: "o"}))
+	},
+	"wait": func(s *API, ctx context.Context, lock string) error {
+		return errorOf(s.Acquire(ctx, &api.AcquireRequest{Lock: lock, Owner: "o", WaitNanos: proto.Uint64(uint64(time.Minute))}))
 	},
 	"renew": func(s *API, ctx context.Context, lock string) error {
 		return errorOf(s.Renew(ctx, &api.RenewRequest{Lock: lock, Owner: "o", Token: 1}))
@@ -100,11 +115,13 @@ var burstCalls = map[string]burstCall{
 }
 
 // burst starts n calls at once. Each must succeed.
-func (h *busyHost) burst(call string, n int) {
+func (h *busyHost) burst(call string, n int) { h.burstIn(h.t.Context(), call, n) }
+
+func (h *busyHost) burstIn(ctx context.Context, call string, n int) {
 	var first sync.Once
 	for i := range n {
 		h.calls.Go(func() {
-			if err := burstCalls[call](h.api, h.t.Context(), fmt.Sprint(call, i)); err != nil {
+			if err := burstCalls[call](h.api, ctx, fmt.Sprint(call, i)); err != nil {
 				first.Do(func() { h.t.Errorf("%s: %v", call, err) })
 			}
 		})
@@ -124,7 +141,8 @@ func (h *busyHost) occupy(n int, d demand) (leave func()) {
 
 // Each burst is above a limit, and most last longer than the default timeout.
 func TestBurstIsNotRefused(t *testing.T) {
-	for call, n := range map[string]int{"acquire": 3000, "check": 1500, "several": 1000, "renew": 8300, "release": 8300} {
+	needs.Long(t)
+	for call, n := range map[string]int{"acquire": 3000, "wait": 1500, "check": 1500, "several": 1000, "renew": 8300, "release": 8300} {
 		t.Run(call, func(t *testing.T) {
 			withBusyHost(t, limit.ConcurrentDefault, func(_ *testing.T, h *busyHost) {
 				h.cost = 3500 * time.Microsecond
@@ -135,6 +153,7 @@ func TestBurstIsNotRefused(t *testing.T) {
 }
 
 func TestBurstUnderOtherLimits(t *testing.T) {
+	needs.Long(t)
 	for _, concurrent := range []int{limit.Off, queuedLimitMin} {
 		withBusyHost(t, concurrent, func(_ *testing.T, h *busyHost) { h.burst("acquire", 4200) })
 	}
@@ -142,6 +161,48 @@ func TestBurstUnderOtherLimits(t *testing.T) {
 		h.burst("acquire", queuedLimitMin-1)
 		if err := burstCalls["acquire"](h.api, t.Context(), "x"); !isFor(err, api.Reason_REASON_RATE_LIMITED) {
 			t.Errorf("over a low limit: %v", err)
+		}
+	})
+}
+
+func TestBurstsOfSeveralUsers(t *testing.T) {
+	needs.Long(t)
+	withBusyHost(t, limit.ConcurrentDefault, func(t *testing.T, h *busyHost) {
+		h.cost = time.Millisecond
+		h.burst("release", 100)
+		for user := range 4 {
+			h.burstIn(context.WithValue(t.Context(), userKey{}, user), "acquire", 1100)
+		}
+	})
+}
+
+func TestBurstFarFromTheLeader(t *testing.T) {
+	needs.Long(t)
+	for _, call := range []string{"renew", "check"} {
+		withBusyHost(t, limit.Off, func(t *testing.T, h *busyHost) {
+			h.cost, h.delay = 0, 600*time.Millisecond
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			h.burstIn(ctx, call, 2000)
+			h.calls.Wait()
+		})
+	}
+}
+
+func TestWaitsOverTheLimitAreRefused(t *testing.T) {
+	withBusyHost(t, queuedLimitMin, func(t *testing.T, h *busyHost) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		var limited atomic.Int64
+		for range queuedLimitMin + 10 {
+			h.calls.Go(func() {
+				if isFor(burstCalls["wait"](h.api, ctx, "held"), api.Reason_REASON_RATE_LIMITED) {
+					limited.Add(1)
+				}
+			})
+		}
+		if time.Sleep(time.Second); limited.Load() != 10 {
+			t.Errorf("%d waits were refused, want 10", limited.Load())
 		}
 	})
 }
@@ -162,7 +223,13 @@ func TestBurstBesideWaits(t *testing.T) {
 
 func TestOthersOvertakeABurst(t *testing.T) {
 	withBusyHost(t, limit.ConcurrentDefault, func(t *testing.T, h *busyHost) {
+		if err := burstCalls["acquire"](h.api, t.Context(), "kept"); err != nil {
+			t.Fatal(err)
+		}
 		h.burst("acquire", 3000)
+		if began := time.Now(); burstCalls["acquire"](h.api, t.Context(), "kept") != nil || time.Since(began) > time.Second {
+			t.Errorf("the holder's acquire failed or was late, after %v", time.Since(began))
+		}
 		for call, connection := range map[string]any{"renew": nil, "release": nil, "check": "another"} {
 			ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), connectionKey{}, connection), time.Second)
 			if err := burstCalls[call](h.api, ctx, "x"); err != nil {
@@ -227,7 +294,8 @@ func (h *busyHost) goodput(call string, times int, withTimeout func(context.Cont
 }
 
 func TestGoodputOfCallersWithDeadlines(t *testing.T) {
-	for _, call := range []string{"acquire", "check"} {
+	needs.Long(t)
+	for _, call := range []string{"acquire", "wait", "check"} {
 		for _, times := range []int{2, 10} {
 			withBusyHost(t, queuedLimitMin, func(t *testing.T, h *busyHost) {
 				if got := h.goodput(call, times, context.WithTimeout); got < 0.99 {

@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// slowestMemory is for about how many requests a gate remembers a slow one.
+const slowestMemory = 1024
+
 // A gate makes one user's requests wait while too many are under way. It refuses nothing. A request waits
 // only for short ones: if waits and watches have all places, it passes, and the Limiter refuses it.
 //
@@ -14,7 +17,7 @@ import (
 type gate struct {
 	shortMax, allMax int
 
-	mu         sync.Mutex // guards the rest, and the fields queued, began and rank of each ticket
+	mu         sync.Mutex // guards the rest, and the fields lasting, queued, began and rank of each ticket
 	short, all int        // places that are taken
 	queues     map[any]*connectionQueue
 	turns      list.List     // the same queues, none of them empty; the first is served next
@@ -26,15 +29,16 @@ type gate struct {
 
 // demand is what a gate needs to know of a request.
 type demand struct {
-	lock    string // one connection's waits for a lock keep their order
+	lock    string // one connection's requests for a lock keep their order, unless they are late
 	places  int
 	lasting bool // it may wait for other clients, and not only for the leader
+	renews  bool // it is an acquire by the holder
 }
 
 // shortRequest returns the demand of a request that waits only for the leader.
 func shortRequest(lock string) demand { return demand{lock: lock, places: 1} }
 
-// lastingRequest returns the demand of a wait or a watch.
+// lastingRequest returns the demand of a watch or a force-release.
 func lastingRequest(lock string) demand { return demand{lock: lock, places: 1, lasting: true} }
 
 // A ticket is one request at a gate, from arrive to leave.
@@ -92,6 +96,16 @@ func (g *gate) leave(t *ticket, cancelled bool) {
 	g.advance()
 }
 
+// lasts notes that a request that has passed now waits for other clients.
+func (g *gate) lasts(t *ticket) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.end(t)
+	t.lasting = true
+	g.begin(t)
+	g.advance()
+}
+
 // advance lets requests pass while they fit.
 func (g *gate) advance() {
 	for g.next != nil || g.turns.Len() > 0 {
@@ -133,7 +147,7 @@ func (g *gate) end(t *ticket) {
 	g.all -= t.places
 	if !t.lasting {
 		took := time.Since(t.began)
-		g.slowest = max(took, g.slowest-g.slowest/time.Duration(g.shortMax))
+		g.slowest = max(took, g.slowest-g.slowest/slowestMemory)
 		g.expected = took * time.Duration(g.short) / time.Duration(t.rank)
 		g.short -= t.places
 	}

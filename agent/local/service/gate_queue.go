@@ -26,8 +26,7 @@ func (q *connectionQueue) empty() bool { return q.inTime.Len()+q.late.Len() == 0
 
 func (q *connectionQueue) push(t *ticket) { t.queued = queued{inTime: q.inTime.Push(t.lock, t)} }
 
-// pop removes the next request that has the needed time left or, if there is none, the newest. Waits are never
-// late, so that they reach a lock's queue in order.
+// pop removes the next request that has the needed time left or, if there is none, the newest.
 func (q *connectionQueue) pop(needed time.Duration) *ticket {
 	if oldest := q.late.Front(); oldest != nil {
 		if t := oldest.Value.(*ticket); time.Until(t.deadline) >= needed { // less is needed than before
@@ -37,7 +36,7 @@ func (q *connectionQueue) pop(needed time.Duration) *ticket {
 	}
 	for q.inTime.Len() > 0 {
 		t := q.inTime.Pop(nil)
-		if t.lasting || t.deadline.IsZero() || time.Until(t.deadline) >= needed {
+		if t.deadline.IsZero() || time.Until(t.deadline) >= needed {
 			t.queued = queued{}
 			return t
 		}

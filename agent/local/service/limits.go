@@ -79,19 +79,25 @@ func (s *API) identity(ctx context.Context) (string, error) {
 // enter waits for a request's turn, and then counts or refuses it. leave must be called when the request has
 // ended.
 func (s *API) enter(ctx context.Context, d demand, e effect) (leave func(), err error) {
+	leave, _, err = s.enterWait(ctx, d, e)
+	return leave, err
+}
+
+// enterWait is like enter, for a request that calls lasts if it begins to wait for other clients.
+func (s *API) enterWait(ctx context.Context, d demand, e effect) (leave, lasts func(), err error) {
 	if err := s.admitMemory(ctx); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if s.cfg.Limiter == nil {
-		return func() {}, nil
+		return func() {}, func() {}, nil
 	}
 	identity, err := s.identity(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	leaveGate, err := s.pass(ctx, s.gatesOf(identity).requests, d)
+	leaveGate, lasts, err := s.pass(ctx, s.gatesOf(identity).requests, d)
 	if err != nil {
-		return nil, asTimeout(ctx, s.refusal(err, e))
+		return nil, nil, asTimeout(ctx, s.refusal(err, e))
 	}
 	var counted []func()
 	leave = func() {
@@ -104,15 +110,15 @@ func (s *API) enter(ctx context.Context, d demand, e effect) (leave func(), err 
 		uncount, later, ok := s.cfg.Limiter.Enter(identity)
 		if !ok {
 			leave()
-			return nil, s.limited("requests of "+identity, later)
+			return nil, nil, s.limited("requests of "+identity, later)
 		}
 		counted = append(counted, uncount)
 	}
 	if err := s.admitMemory(ctx); err != nil { // check again: earlier requests may have left unread answers
 		leave()
-		return nil, err
+		return nil, nil, err
 	}
-	return leave, nil
+	return leave, lasts, nil
 }
 
 // enterRecount is like enter, for n reads that correct a quota. They count only against the rate.
@@ -129,7 +135,7 @@ func (s *API) enterRecount(ctx context.Context, n int) (leave func(), ok bool) {
 			return nil, false
 		}
 	}
-	leave, err = s.pass(ctx, s.gatesOf(identity).recounts, demand{places: n})
+	leave, _, err = s.pass(ctx, s.gatesOf(identity).recounts, demand{places: n})
 	return leave, err == nil
 }
 

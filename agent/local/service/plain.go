@@ -61,7 +61,7 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 		return nil, err
 	}
 	ctx = plain.WithArrival(ctx, time.Now())
-	leave, err := s.enter(ctx, demand{lock: q.Lock, places: 1, lasting: q.GetWaitNanos() > 0}, changes)
+	leave, lasts, err := s.enterWait(ctx, demand{lock: q.Lock, places: 1, renews: s.a.Plain().Renews(q.Lock, q.Owner)}, changes)
 	if err != nil {
 		outcome := s.outcomeOfEnter(ctx, err)
 		s.cfg.Metrics.Acquired(outcome)
@@ -101,7 +101,7 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 		}).Stop()
 		s.stopWhenDenied(waiting, q.Lock, stopWaiting)
 	}
-	l, err := s.take(waiting, ask, terms, wait)
+	l, err := s.take(plain.WhenQueued(waiting, lasts), ask, terms, wait)
 	if err != nil {
 		claim.End()
 		return nil, asTimeout(request, s.waitOver(ctx, q, err))
