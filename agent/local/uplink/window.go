@@ -11,13 +11,18 @@ const (
 	farRate = 1000
 )
 
-// delayUsual is how long acquires may queue on their way to the log and back.
-const delayUsual = 150 * time.Millisecond
+// delayUsual is how long acquires may queue on their way to the log and back. If replication takes much longer, they
+// may queue for longer too, up to delayMax: slow commits make large entries, which take long to apply even
+// below the capacity.
+const (
+	delayUsual = 150 * time.Millisecond
+	delayMax   = 400 * time.Millisecond
+)
 
 // window limits the acquires that one part has in flight, so that the others wait in this agent. There it
 // costs nothing if their callers give up. In the leader's queue, it would cost two commands, and delay every host.
 //
-// The window shrinks while acquires queue for longer than delayUsual, and otherwise grows. Waiting for disks or the
+// The window shrinks while acquires queue for longer than they may, and otherwise grows. Waiting for disks or the
 // network is not queueing, because a smaller window would not shorten it. The zero value is the window of a new link.
 type window struct {
 	size      float64       // 0: no answer has come yet
@@ -51,7 +56,8 @@ func (w *window) committed(t timing, inFlight int, backlog bool) {
 	if w.size == 0 {
 		w.size = first
 	}
-	delay, allowed := t.queued+t.onLink-w.roundTrip, delayUsual+w.roundTrip/2
+	delay := t.queued + t.onLink - w.roundTrip
+	allowed := min(max(t.replication-delayUsual, delayUsual), delayMax) + w.roundTrip/2
 
 	// This changes the window by up to a half in each round trip.
 	change := max(1-float64(delay)/float64(allowed), -1) / 2

@@ -68,6 +68,17 @@ func TestSlowDisksDoNotShrinkTheWindow(t *testing.T) {
 	}
 }
 
+func TestSlowDisksAllowALongerQueue(t *testing.T) {
+	for replication, want := range map[time.Duration]int{100 * time.Millisecond: 150, 400 * time.Millisecond: 250, 5 * time.Second: 400} {
+		n := rounds(near(), 20, func(n int) timing {
+			return timing{onLink: lan, replication: replication, queued: time.Duration(n) * time.Millisecond}
+		})
+		if n < want-5 || n > want+5 {
+			t.Errorf("with %v of replication, the window is %d, want about %d", replication, n, want)
+		}
+	}
+}
+
 func TestWindowGrowsAgainIfItIsNotTheCause(t *testing.T) {
 	if n := rounds(near(), 30, always(timing{onLink: 800 * time.Millisecond})); n < windowFirst {
 		t.Errorf("with a longer route, or an old leader's slow disks, the window is %d", n)
