@@ -8,6 +8,8 @@ import (
 const (
 	// silenceMin is how long a heartbeat must stay unanswered for an outage, if the link lasts.
 	silenceMin = time.Second
+	// catchUp is how long after a pause this agent may still be reading what came during it.
+	catchUp = 100 * time.Millisecond
 	// outagesKept limits the past outages. A wait that outlasts more of them counts the oldest as Wait.
 	outagesKept = 64
 )
@@ -76,6 +78,17 @@ func (r *Recorder) Paused(from, now time.Duration) {
 	if r.allows(message, slog.LevelWarn, Subject{}, now) {
 		r.log.Warn(message, "gap", (now - from).Round(time.Millisecond))
 	}
+}
+
+// SentAt estimates when a request was sent that is read now, and was not sent before earliest. It is now, unless
+// the request may have waited in its socket during a pause of this agent.
+func (r *Recorder) SentAt(earliest, now time.Duration) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if last := r.outages.past[len(r.outages.past)-1]; last.cause == AgentPaused && now-last.to < catchUp && earliest < last.to {
+		return max(earliest, last.from)
+	}
+	return now
 }
 
 // noLeader reports whether an outage is going on.

@@ -60,7 +60,7 @@ func (h *Host) open(q *api.Open, r *api.SessionRequest, str *stream, peer Peer, 
 	if !s.attachment.wasAccepted() {
 		s.lease.open(bounded(q.TtlNanos))
 		s.resync.opened()
-		s.beginOpen(now)
+		s.beginOpen()
 	}
 	s.attachment.begin(&command.Command{Seq: q.Seq, Kind: &command.Command_Open{Open: &command.Open{
 		SecretHash: s.secretHash[:], Agent: h.agent(), TtlNanos: q.TtlNanos, Process: s.opener.command(),

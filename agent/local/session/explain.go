@@ -41,9 +41,12 @@ func (s *session) subjectOf(e *entry) explain.Subject {
 	return explain.Subject{Lock: e.lock, Token: e.token, Session: s.name(), Caller: s.holderOf(e)}
 }
 
-func (s *session) beginOpen(now time.Duration) {
+// sentAt estimates when the current request was sent. That was after the heartbeat before it on the stream.
+func (s *session) sentAt() time.Duration { return s.host.explain.SentAt(s.opener.lastBeat, s.host.now) }
+
+func (s *session) beginOpen() {
 	if s.notes.opening == nil {
-		s.notes.opening = s.host.explain.Begin(nil, now)
+		s.notes.opening = s.host.explain.Begin(nil, s.sentAt())
 	}
 }
 
@@ -57,7 +60,7 @@ func (s *session) endOpen(outcome string) {
 
 func (s *session) beginTimeline(e *entry) {
 	if e.acquire {
-		e.timeline = s.host.explain.Begin(e.spans, s.host.now)
+		e.timeline = s.host.explain.Begin(e.spans, s.sentAt())
 	}
 }
 

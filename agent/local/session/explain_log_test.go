@@ -98,6 +98,11 @@ func TestASlowAcquireNamesItsCause(t *testing.T) {
 			s.pass(3 * time.Second)
 			s.applied(s.proposal(), held(seq, "x", 7))
 		}},
+		{"a request that a paused agent has not read", "no agent", "WARN" + line + "token=7 outcome=granted took=3s cause=agent_paused agent_paused=3s user", func(s *side, _ *app, ask func()) {
+			s.pass(3 * time.Second)
+			ask()
+			s.applied(s.proposal(), held(seq, "x", 7))
+		}},
 		{"a grant that needs a renewal", "renew", "WARN" + line + "token=7 outcome=granted took=3s cause=renew renew=3s user", func(s *side, a *app, ask func()) {
 			s.live(10, nil, true)
 			ask()
