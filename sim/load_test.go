@@ -23,6 +23,7 @@ type loadCell struct {
 	disk     time.Duration // how long a voter's write takes
 	majority time.Duration // the round trip from the leader to the other voters
 	link     time.Duration // the round trip from the other hosts to the voters
+	jitter   time.Duration // how much longer each way of that round trip can take
 	commands int           // how many the leader can apply in a second; 0: any number
 
 	// The busy hosts share the rate and the batch.
@@ -53,6 +54,7 @@ func loadCells() []loadCell {
 		{name: "distant majority", majority: 250 * ms, sessions: 1, rate: 300, timeout: 500 * ms, goodput: 0.99},
 		{name: "distant majority, plain, hasty neighbour", majority: 250 * ms, rate: 200, hasty: true, goodput: 0.99},
 		{name: "distant leader", link: 400 * ms, sessions: 1, rate: 200, settle: 8 * s, goodput: 0.99},
+		{name: "jitter", link: 20 * ms, jitter: 340 * ms, sessions: 1, rate: 200, timeout: 2 * s, settle: 8 * s, goodput: 0.99},
 
 		// One host asks for more.
 		{name: "twice the capacity", commands: 600, sessions: 8, rate: 600, goodput: 0.8},
@@ -64,6 +66,7 @@ func loadCells() []loadCell {
 		{name: "twice the capacity, very slow leader", commands: 100, sessions: 8, rate: 100, settle: 10 * s, goodput: 0.8},
 		{name: "ten times the capacity", commands: 300, sessions: 8, rate: 1500, goodput: 0.8},
 		{name: "batch", sample: true, commands: 400, sessions: 4, batch: 1000, goodput: 0.85},
+		{name: "batch, slow disks", commands: 600, disk: 250 * ms, sessions: 4, batch: 1000, settle: 8 * s, goodput: 0.35, beside: 2 * s},
 		{name: "batch, plain", commands: 600, batch: 1000, goodput: 0.85},
 		{name: "batch and timeouts", commands: 600, sessions: 8, batch: 1000, rate: 300, goodput: 0.8},
 
@@ -175,7 +178,7 @@ func (x loadCell) slowDown(c *Cluster) {
 			region = append(region, m.Host)
 		}
 		c.W.Net.SetRegion(region...)
-		c.W.Net.SetDelay(trip/2, trip/2+time.Millisecond)
+		c.W.Net.SetDelay(trip/2, trip/2+time.Millisecond+x.jitter)
 	}
 }
 

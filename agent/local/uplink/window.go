@@ -49,8 +49,10 @@ func (w *window) limit() int {
 func (w *window) committed(t timing, inFlight int, backlog bool) {
 	// If the link is slow even with the smallest window, the cause is its route, and not this agent's load.
 	rerouted := w.size == windowMin && t.ahead < windowMin
-	if w.size == 0 || t.onLink < w.roundTrip || rerouted {
+	if w.size == 0 || rerouted {
 		w.roundTrip = t.onLink
+	} else if t.onLink < w.roundTrip {
+		w.roundTrip -= (w.roundTrip - t.onLink) / time.Duration(w.size) // slowly, or jitter would look like a queue
 	}
 	first := windowFirst + farRate*(w.roundTrip+t.replication).Seconds()
 	if w.size == 0 {
