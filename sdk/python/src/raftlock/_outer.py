@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import sys
 import threading
 from collections.abc import Iterator
 from contextvars import ContextVar
 
-from raftlock._adapting import current_caller
 from raftlock._clock import Clock
 from raftlock._session import running_sessions
 from raftlock._work import running_work
@@ -26,6 +26,14 @@ def campaigning() -> Iterator[None]:
             _campaigning.reset(before)
 
 
+def _current_task() -> object:
+    """Return the task that runs now, or None. A program without asyncio must not pay for importing it."""
+    try:
+        return sys.modules["asyncio"].current_task()
+    except (KeyError, AttributeError, RuntimeError):  # not imported, being imported, or no event loop
+        return None
+
+
 class OuterLocks:
     """The locks of a waiting thread or task, of that task's thread, and of the job that it belongs to.
 
@@ -33,7 +41,7 @@ class OuterLocks:
     """
 
     def __init__(self, caller: object, clock: Clock) -> None:
-        self._callers = caller, current_caller(), threading.current_thread()
+        self._callers = caller, _current_task() or caller, threading.current_thread()
         self._works = running_work()
         self._sessions = [] if _campaigning.get() else running_sessions()
         self._began = clock()
