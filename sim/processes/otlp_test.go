@@ -121,12 +121,23 @@ func shapeOf(s *spans.Span) string {
 	}
 	var below []string
 	for _, b := range s.Below {
-		below = append(below, shapeOf(b))
+		if !isDelay(b) {
+			below = append(below, shapeOf(b))
+		}
 	}
 	if below == nil {
 		return s.Name
 	}
 	return s.Name + "(" + strings.Join(below, " ") + ")"
+}
+
+// isDelay reports whether a span is one of those that appear only if their step was slow, as any can be on a busy host.
+func isDelay(s *spans.Span) bool {
+	switch s.Name {
+	case "open session", "no agent", "no leader", "backlog":
+		return true
+	}
+	return false
 }
 
 // json returns some traces in OTLP's JSON format. That is the JSON format of protobuf

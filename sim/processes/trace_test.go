@@ -143,7 +143,7 @@ func TestTraceOfPlainRequests(t *testing.T) {
 		return errors.Join(errs...)
 	})
 	r.keep(t, r.within(holders), r.within(waiters))
-	forwards := r.within(holders).Below
+	forwards := slices.DeleteFunc(slices.Clone(r.within(holders).Below), isDelay)
 	leadsTo(t, r.within(waiters).Named("wait"), forwards[len(forwards)-1], "")
 }
 
@@ -165,7 +165,7 @@ func madeBy(t *testing.T, n *spans.Span, application, agent, leader string) {
 		if x.Process != want || !slices.Equal(x.TraceId, n.TraceId) {
 			t.Errorf("%s of %s is of trace %x, want %s's of %x", x.Name, x.Process, x.TraceId, want, n.TraceId)
 		}
-		for _, b := range x.Below {
+		for _, b := range slices.DeleteFunc(slices.Clone(x.Below), isDelay) {
 			if b.Began() < x.Began() {
 				t.Errorf("%s began %v before its parent %s", b.Name, x.Began()-b.Began(), x.Name)
 			}
