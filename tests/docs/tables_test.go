@@ -95,6 +95,7 @@ var others = []string{
 	"from-file", "for", "labels", "restart", "image", "image-pull-policy", "command", "dry-run", "local", "external-name", "cert", "key", // kubectl
 	"set", "set-json", "create-namespace", "reset-then-reuse-values", "force-conflicts", "take-ownership", "server-side", // helm
 	"disable-triggers", "routines", "liquibase", "changeset", // pg_dump, mysqldump, Liquibase
+	"enable-feature",                // prometheus
 	"without-lock", "without-guard", // examples
 }
 
