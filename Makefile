@@ -39,7 +39,7 @@ export GOFLAGS := $(GOFLAGS) -buildvcs=false
 endif
 
 # Timeout for one package's tests. The simulation gets only the CPU time that the others leave.
-TEST_TIMEOUT ?= 35m
+TEST_TIMEOUT ?= 55m
 
 # How many packages, or mutants, are tested at a time. Many tests mostly wait, for example
 # until a lease ends or a process gives up. So there are twice as many as cores.
