@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/tests/browser"
+	"github.com/raftlock/raftlock/tests/markdown"
 )
 
 const (
@@ -203,16 +204,14 @@ const inspect = `(async (page, widths) => {
 	return { cut, selected: blocks.map((e) => (selection.selectAllChildren(e), selection.toString())) };
 })(%q, [%d, %d])`
 
-var fenced = regexp.MustCompile("(?ms)^( *)```\\w*\n(.*?)\n *```$")
-
 // codeBlocks returns the code blocks of a page's source.
 func codeBlocks(t *testing.T, page string) (blocks []string) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(staged, page))
 	must(t, err)
 	source, _, _ := strings.Cut(string(text), "```{toctree}")
-	for _, m := range fenced.FindAllStringSubmatch(source, -1) {
-		blocks = append(blocks, strings.ReplaceAll("\n"+m[2], "\n"+m[1], "\n")[1:])
+	for _, b := range markdown.Blocks(source) {
+		blocks = append(blocks, strings.TrimSuffix(b.Text, "\n"))
 	}
 	return blocks
 }

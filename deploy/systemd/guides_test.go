@@ -3,15 +3,13 @@ package systemd
 import (
 	"errors"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/raftlock/raftlock/tests/markdown"
 	"github.com/raftlock/raftlock/tests/needs"
 )
-
-var fencedBlock = regexp.MustCompile("(?s)```\\w+\n(.*?)```")
 
 // blockWith returns the first block of a page that contains a text. The tests run as root, so it
 // leaves out sudo.
@@ -21,9 +19,9 @@ func blockWith(t *testing.T, page, text string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, block := range fencedBlock.FindAllStringSubmatch(string(content), -1) {
-		if strings.Contains(block[1], text) {
-			return strings.ReplaceAll(block[1], "sudo ", "")
+	for _, block := range markdown.Blocks(string(content)) {
+		if strings.Contains(block.Text, text) {
+			return strings.ReplaceAll(block.Text, "sudo ", "")
 		}
 	}
 	t.Fatalf("%s has no block with %q", page, text)

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/markdown"
 )
 
 const (
@@ -92,14 +94,12 @@ func (s shell) await(pattern, script string) string {
 	}
 }
 
-var fencedBlock = regexp.MustCompile("(?s)<!-- run by: (\\w+) -->\n```\\w+\n(.*?)```")
-
 // blocks returns the blocks of the guide that name a test, without sudo. There must be count of them.
 func (s shell) blocks(test string, count int) (blocks []string) {
 	s.Helper()
-	for _, found := range fencedBlock.FindAllStringSubmatch(s.run("cat docs/containers.md"), -1) {
-		if found[1] == test {
-			blocks = append(blocks, strings.ReplaceAll(found[2], "sudo ", ""))
+	for _, found := range markdown.Blocks(s.run("cat docs/containers.md")) {
+		if found.RunBy() == test {
+			blocks = append(blocks, strings.ReplaceAll(found.Text, "sudo ", ""))
 		}
 	}
 	if len(blocks) != count {

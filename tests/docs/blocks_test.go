@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/raftlock/raftlock/tests/markdown"
 )
 
 const root = "../.."
@@ -70,30 +72,11 @@ func read(t testing.TB, path string) string {
 	return string(text)
 }
 
-var comment = regexp.MustCompile(`^<!-- (.*) -->$`)
-
 // blocks returns the fenced blocks of a page.
 func blocks(page, text string) []block {
 	var all []block
-	var marks []string
-	var open *block
-	for i, line := range strings.Split(text, "\n") {
-		trimmed := strings.TrimSpace(line)
-		fence, isFence := strings.CutPrefix(trimmed, "```")
-		switch {
-		case open != nil && isFence:
-			all = append(all, *open)
-			open = nil
-		case open != nil:
-			open.text += line + "\n"
-		case isFence:
-			open = &block{page: page, line: i + 1, language: fence, marks: marks}
-			marks = nil
-		case comment.MatchString(trimmed):
-			marks = append(marks, comment.FindStringSubmatch(trimmed)[1])
-		default:
-			marks = nil
-		}
+	for _, b := range markdown.Blocks(text) {
+		all = append(all, block{page: page, line: b.Line, language: b.Language, marks: b.Marks, text: b.Text})
 	}
 	return all
 }

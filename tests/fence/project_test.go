@@ -4,12 +4,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/markdown"
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
@@ -19,8 +19,6 @@ const (
 	recipes   = "fencing-recipes.md"
 )
 
-var fencedBlock = regexp.MustCompile("(?ms)^```\\w+\n(.*?)^```$")
-
 // blocks returns the code between a heading of a page and the next heading. There must be n blocks.
 func blocks(t *testing.T, page, heading string, n int) []string {
 	t.Helper()
@@ -29,8 +27,8 @@ func blocks(t *testing.T, page, heading string, n int) []string {
 	_, section, _ := strings.Cut(string(text), "## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n##")
 	var found []string
-	for _, m := range fencedBlock.FindAllStringSubmatch(section, -1) {
-		found = append(found, m[1])
+	for _, b := range markdown.Blocks(section) {
+		found = append(found, b.Text)
 	}
 	if len(found) != n {
 		t.Fatalf("%s has %d blocks under %q, and the test knows %d", page, len(found), heading, n)

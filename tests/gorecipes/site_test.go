@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/markdown"
 )
 
 const (
@@ -45,13 +45,14 @@ func read(t *testing.T, path string) string {
 // recipe builds the program of the page that names this test, with the file yours.go in dir.
 func recipe(t *testing.T, page, dir string) (program string) {
 	t.Helper()
-	block := regexp.MustCompile("(?s)<!-- run by: " + t.Name() + " -->\n```go\n(.*?)```").FindStringSubmatch(read(t, root+"/docs/"+page))
-	if block == nil {
-		t.Fatal("no block of the page names this test")
+	blocks := markdown.Blocks(read(t, root+"/docs/"+page))
+	i := slices.IndexFunc(blocks, func(b markdown.Block) bool { return b.Language == "go" && b.RunBy() == t.Name() })
+	if i < 0 {
+		t.Fatalf("no Go block of %s names this test", page)
 	}
 	tmp := t.TempDir()
 	main, yours, program := filepath.Join(tmp, "main.go"), filepath.Join(tmp, "yours.go"), filepath.Join(tmp, dir)
-	must(t, os.WriteFile(main, []byte(block[1]), 0o600))
+	must(t, os.WriteFile(main, []byte(blocks[i].Text), 0o600))
 	must(t, os.WriteFile(yours, []byte(read(t, dir+"/yours.go")), 0o600))
 	if out, err := exec.Command("go", "build", "-tags=recipe", "-ldflags=-w", "-o", program, main, yours).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -7,12 +7,11 @@ package kubernetes
 import (
 	"regexp"
 	"strings"
+
+	"github.com/raftlock/raftlock/tests/markdown"
 )
 
-var (
-	heading = regexp.MustCompile(`(?m)^##+ (\d\. )?`)
-	block   = regexp.MustCompile("(?s)<!-- run by: (\\w+) -->\n```\\w+\n(.*?)```")
-)
+var heading = regexp.MustCompile(`(?m)^##+ (\d\. )?`)
 
 // section returns the text from a heading of a page to the next one. The title has no step's number.
 func (s *site) section(page, title string) string {
@@ -29,8 +28,10 @@ func (s *site) section(page, title string) string {
 // steps returns the tested blocks of a section. Pairs of strings say what else to replace in them.
 func (s *site) steps(page, title string, pairs ...string) (blocks []string) {
 	s.Helper()
-	for _, found := range block.FindAllStringSubmatch(s.section(page, title), -1) {
-		blocks = append(blocks, s.adapt(found[2], pairs...))
+	for _, found := range markdown.Blocks(s.section(page, title)) {
+		if found.RunBy() != "" {
+			blocks = append(blocks, s.adapt(found.Text, pairs...))
+		}
 	}
 	if len(blocks) == 0 {
 		s.Fatalf("%q in %s has no tested block", title, page)
@@ -47,9 +48,9 @@ func (s *site) follow(page, title string, pairs ...string) string {
 // blocks returns the blocks of a page that name this test.
 func (s *site) blocks(page string) (blocks []string) {
 	s.Helper()
-	for _, found := range block.FindAllStringSubmatch(s.read("../../docs/"+page), -1) {
-		if found[1] == s.Name() {
-			blocks = append(blocks, s.adapt(found[2]))
+	for _, found := range markdown.Blocks(s.read("../../docs/" + page)) {
+		if found.RunBy() == s.Name() {
+			blocks = append(blocks, s.adapt(found.Text))
 		}
 	}
 	if len(blocks) == 0 {
