@@ -1,17 +1,119 @@
-// Package yamldoc reads the documents of a YAML file that a person or a template has written.
+// Package yamldoc reads a YAML file that a person or a template has written, and explains why one is invalid.
+// What the keys and values mean is up to the caller.
 package yamldoc
 
-import "go.yaml.in/yaml/v3"
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
 
-// Next is like decoder.Decode, but skips empty documents, such as the one after a last line "---".
-// It returns io.EOF if no other document is left.
-func Next(decoder *yaml.Decoder, doc *yaml.Node) error {
-	for {
-		if err := decoder.Decode(doc); err != nil {
-			return err
-		}
-		if root := doc.Content[0]; root.ShortTag() != "!!null" || root.Value != "" {
-			return nil
+	"go.yaml.in/yaml/v3"
+)
+
+// A Format is one kind of file.
+type Format struct {
+	// Typos are the mistakes in a line that only this kind of file invites.
+	Typos []Typo
+	// Secret means that a line may contain a secret, so errors do not show it.
+	Secret bool
+}
+
+// A Typo is a common mistake, and what to say about it.
+type Typo struct {
+	Pattern *regexp.Regexp
+	Advice  string
+}
+
+// NewTypo returns the typo that a regular expression matches. It panics if that is invalid.
+func NewTypo(pattern, advice string) Typo { return Typo{regexp.MustCompile(pattern), advice} }
+
+// AdviceFor returns the advice of the first typo that text has, or "".
+func AdviceFor(text string, typos []Typo) string {
+	for _, t := range typos {
+		if t.Pattern.MatchString(text) {
+			return t.Advice
 		}
 	}
+	return ""
+}
+
+var commonTypos = []Typo{
+	NewTypo(`^ *\t`, "begins with a tab: indent with spaces"),
+	NewTypo("^\\s*```", "is Markdown: delete it"),
+	NewTypo(`^[^#"']*[\x{a0}\x{2000}-\x{200d}\x{202f}\x{2060}\x{3000}]`, "has a no-break space or another invisible character: type it again"),
+}
+
+var (
+	lineEnd = regexp.MustCompile(`\r\n?|\n`)
+	// parserError matches every error of the parser, with its line number and its reason.
+	parserError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)`)
+)
+
+// Decode converts UTF-16, as Windows writes it, to UTF-8. It returns any other text unchanged.
+func Decode(text string) string {
+	raw := []byte(text)
+	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+		// UTF-16 begins with a byte order mark, or with an ASCII character and a zero byte.
+		if len(raw) >= 2 && (order.Uint16(raw) == 0xfeff || raw[0] != raw[1] && order.Uint16(raw) < 0x80) {
+			units := make([]uint16, len(raw)/2)
+			for i := range units {
+				units[i] = order.Uint16(raw[2*i:])
+			}
+			return string(utf16.Decode(units))
+		}
+	}
+	return text
+}
+
+// Parse returns the root of the file's only document, or nil if it has none. An empty document, such as
+// the one after a last line "---", counts only if there is no other.
+func (f Format) Parse(path, text string) (root *yaml.Node, err error) {
+	decoder := yaml.NewDecoder(strings.NewReader(Decode(text)))
+	for {
+		var doc yaml.Node
+		switch err := decoder.Decode(&doc); {
+		case errors.Is(err, io.EOF):
+			return root, nil
+		case err != nil:
+			// The parser's own error often names another line and another reason than the typo.
+			found := parserError.FindStringSubmatch(err.Error())
+			return nil, cmp.Or(f.FindTypo(path, text), fmt.Errorf("%s:%s: this is not valid YAML near here: %s", path, cmp.Or(found[1], "1"), found[2]))
+		case IsEmpty(root):
+			root = doc.Content[0]
+		case !IsEmpty(doc.Content[0]):
+			return nil, fmt.Errorf("%s:%d: a second document begins: put everything into one YAML document, without ---", path, doc.Line)
+		}
+	}
+}
+
+// IsEmpty reports whether a document is missing or has no content.
+func IsEmpty(root *yaml.Node) bool {
+	return root == nil || root.ShortTag() == "!!null" && root.Value == ""
+}
+
+// FindTypo returns an error about the first line with a known typo, or nil. Call it only for an invalid
+// file, because a valid one may have such a line too.
+func (f Format) FindTypo(path, text string) error {
+	typos := slices.Concat(commonTypos, f.Typos)
+	for i, line := range lineEnd.Split(strings.TrimPrefix(Decode(text), "\ufeff"), -1) {
+		advice := AdviceFor(line, typos)
+		if !utf8.ValidString(line) || strings.Contains(line, "\x00") {
+			advice = "is not UTF-8: save the file as UTF-8"
+		}
+		switch shown := strings.Trim(line, " \t"); {
+		case advice == "":
+		case f.Secret || shown == "":
+			return fmt.Errorf("%s:%d: the line %s", path, i+1, advice)
+		default:
+			return fmt.Errorf("%s:%d: %.60q %s", path, i+1, shown, advice)
+		}
+	}
+	return nil
 }

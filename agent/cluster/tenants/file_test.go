@@ -56,8 +56,8 @@ func TestParseRefuses(t *testing.T) {
 	in := func(entries string) string { return "tenants:\n  " + entries }
 	for text, want := range map[string]string{
 		"# nothing":                      "f is empty",
-		"tenants: [":                     "f: yaml:",
-		"tenants:\n---\ntenants:":        "second YAML document",
+		"tenants: [":                     "f:1: this is not valid YAML",
+		"tenants:\n---\ntenants:":        "f:2: a second document",
 		"tenant: {}":                     `f:1: unknown key "tenant": give tenants`,
 		"tenants: [shop]":                "f:1: expected lines of the form key: value",
 		in("a/b:"):                       `f:2: the tenant's name "a/b"`,

@@ -98,7 +98,7 @@ func (r *Registry) Run(ctx context.Context) error {
 func (r *Registry) Load(text string) error {
 	f, err := parse(r.cfg.Path, text)
 	if err != nil {
-		return explain(r.cfg.Path, text, err)
+		return err
 	}
 	r.remember(f)
 	r.mu.Lock()

@@ -1,12 +1,9 @@
 package policy
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,9 +20,12 @@ import (
 // write instead.
 func Parse(file, text string) (*Policy, error) {
 	r := &reader{file: file}
-	top := r.document(text)
-	if top == nil {
-		return nil, errors.Join(r.errs...)
+	top, err := fileFormat.Parse(file, text)
+	if err != nil {
+		return nil, err
+	}
+	if yamldoc.IsEmpty(top) {
+		top = &yaml.Node{Kind: yaml.MappingNode} // a policy without rules
 	}
 	p := &Policy{file: file}
 	r.mapping(top, "a policy", fields{
@@ -65,65 +65,11 @@ func (r *reader) fail(n *yaml.Node, format string, args ...any) {
 	r.errs = append(r.errs, fmt.Errorf("%s:%d: %s", r.file, max(n.Line, 1), fmt.Sprintf(format, args...)))
 }
 
-// document returns the root node, or nil if the text is not a single valid YAML document.
-func (r *reader) document(text string) *yaml.Node {
-	var doc, more yaml.Node
-	decoder := yaml.NewDecoder(bytes.NewReader([]byte(text)))
-	switch err := yamldoc.Next(decoder, &doc); {
-	case errors.Is(err, io.EOF):
-		return &yaml.Node{Kind: yaml.MappingNode, Line: 1} // an empty policy; Parse reports that it has no rules
-	case err != nil:
-		r.notYAML(text, err)
-		return nil
-	}
-	if err := yamldoc.Next(decoder, &more); err == nil {
-		r.fail(&more, "a second document begins: put all rules into one YAML document, without ---")
-		return nil
-	} else if !errors.Is(err, io.EOF) {
-		r.notYAML(text, err)
-		return nil
-	}
-	return doc.Content[0]
-}
-
-// star matches a word that begins with "*", which YAML reads as an alias.
-var star = regexp.MustCompile(`^[^#"']*(:|-|\[|,)\s*\*`)
-
-// invisibleSpace matches a no-break space or the like in the indentation, or around a key's colon.
-var invisibleSpace = regexp.MustCompile(`^[ -]*([\w-]+:?)?[\x{a0}\x{2000}-\x{200d}\x{202f}\x{2060}\x{3000}]`)
-
-// questionMark matches an unquoted "?" in a list in brackets, where it is YAML syntax.
-var questionMark = regexp.MustCompile(`^[^#"']*\[[^#"']*\?`)
-
-// yamlLine matches the parser's own line number.
-var yamlLine = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)
-
-func (r *reader) notYAML(text string, err error) {
-	for i, line := range strings.Split(text, "\n") {
-		switch {
-		case star.MatchString(line):
-			r.fail(&yaml.Node{Line: i + 1}, "a word begins with *: put it between quotes, such as \"*/x\"")
-			return
-		case strings.HasPrefix(line, "```"):
-			r.fail(&yaml.Node{Line: i + 1}, "%.60q is not a part of a policy: delete the line", line)
-			return
-		case invisibleSpace.MatchString(line):
-			r.fail(&yaml.Node{Line: i + 1}, "%.60q has an invisible character where YAML needs a space: type the line again", line)
-			return
-		case questionMark.MatchString(line):
-			r.fail(&yaml.Node{Line: i + 1}, "a word in brackets has a ?: put it between quotes, such as [\"db?\"]")
-			return
-		case strings.Contains(line[:len(line)-len(strings.TrimLeft(line, " \t"))], "\t"):
-			r.fail(&yaml.Node{Line: i + 1}, "the line begins with a tab: indent with spaces")
-			return
-		}
-	}
-	n := &yaml.Node{}
-	if found := yamlLine.FindStringSubmatch(err.Error()); found != nil {
-		n.Line, _ = strconv.Atoi(found[1])
-	}
-	r.fail(n, "this is not valid YAML near here: %s", yamlLine.ReplaceAllString(err.Error(), ""))
-}
+// YAML reads a word that begins with "*" as an alias, and a "?" in brackets as the start of a key.
+var fileFormat = yamldoc.Format{Typos: []yamldoc.Typo{
+	yamldoc.NewTypo(`^[^#"']*(:|-|\[|,)\s*\*`, `has a word that begins with *: put it between quotes, such as "*/x"`),
+	yamldoc.NewTypo(`^[^#"']*\[[^#"']*\?`, `has a ? in brackets: put the word between quotes, such as ["db?"]`),
+}}
 
 // fields maps each key of a YAML mapping to the function that parses its value.
 type fields map[string]func(*yaml.Node)
