@@ -6,11 +6,11 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net"
-	"strings"
 	"sync"
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/errortext"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -248,10 +248,10 @@ func refusalOf(a *attempt) (why api.Reason, detail string) {
 	return why, withAdvice("the cluster refuses this sidecar: " + cmp.Or(a.welcome.Tenant.GetDetail(), a.welcome.Refusal.String()))
 }
 
-// withAdvice says who can end a refusal, unless it has advice after a semicolon. Without any, the CLI would
+// withAdvice says who can end a refusal, unless it has advice. Without any, the CLI would
 // send the team to the host's administrator.
 func withAdvice(refusal string) string {
-	if strings.Contains(refusal, "; ") {
+	if errortext.Parse(refusal).Advice != "" {
 		return refusal
 	}
 	return refusal + "; check this sidecar's settings, or ask the cluster's operator"

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/errortext"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -92,11 +93,10 @@ func isWriteError(err error) bool {
 	return ok && file.Op == "write"
 }
 
-// withAdvice appends next to err, unless the agent's message already has advice (after a
-// semicolon).
+// withAdvice appends next to err, unless the agent's message already has advice.
 func withAdvice(err error, next string) error {
 	var told *raftlock.Error
-	if errors.As(err, &told) && strings.Contains(told.Detail, "; ") {
+	if errors.As(err, &told) && errortext.Parse(told.Detail).Advice != "" {
 		return err
 	}
 	return fmt.Errorf("%w; %s", err, next)

@@ -6,10 +6,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/errortext"
 	"github.com/raftlock/raftlock/internal/traceparent"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
@@ -30,7 +30,7 @@ func acquireOrWait(ctx context.Context, c *raftlock.Client, req raftlock.PlainAc
 		l, err := c.Acquire(traceparent.Continue(ctx), req)
 		if failed, ok := errors.AsType[*raftlock.Error](err); ok && repeated && !errors.Is(err, raftlock.ErrHeld) {
 			failed.Applied = raftlock.AppliedUnknown // an earlier attempt may have got the lock
-			err = explained{strings.ReplaceAll(err.Error(), "; applied: no", ""), err}
+			err = explained{errortext.Parse(err.Error()).AfterRetry(), err}
 		}
 		switch {
 		case err == nil && (l.Valid() || time.Since(l.Expires)+l.TTL < req.HoldAtLeast):
