@@ -123,7 +123,8 @@ func (b *bench) prepare(ctx context.Context) error {
 	if b.programs == "" {
 		const module = "github.com/raftlock/raftlock"
 		b.programs = b.dir
-		build := exec.CommandContext(ctx, "go", "build", "-o", b.dir, module+"/cmd/sidecar", module+"/bench/footprint/serf")
+		build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", b.dir, module+"/cmd/sidecar", module+"/bench/footprint/serf")
+		build.Env = append(os.Environ(), "CGO_ENABLED=0") // as in a release
 		if said, err := build.CombinedOutput(); err != nil {
 			return fmt.Errorf("build the programs: %w: %s", err, said)
 		}
