@@ -21,7 +21,7 @@ func newClone(t *testing.T) *clone {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "my clone")
 	c := &clone{t: t, dir: dir, path: filepath.Join(dir, "path")}
-	for _, name := range []string{"Makefile", "go.mod", "tools/host.sh", "tools/compile.sh", "tools/test.sh", "tools/beyond_short.awk", "sdk/python/pyproject.toml",
+	for _, name := range []string{"Makefile", "go.mod", "tools/host.sh", "tools/compile.sh", "tools/test.sh", "sdk/python/pyproject.toml",
 		"sdk/python/requirements/dev.txt", "sdk/python/requirements/oldest.txt"} {
 		text, err := os.ReadFile(filepath.Join("../..", name))
 		if err != nil {
@@ -155,14 +155,10 @@ func TestAnotherPythonMakesItsEnvironments(t *testing.T) {
 
 // fakeTiers gives the clone a package of each kind, and a go command that runs script for "go test".
 func (c *clone) fakeTiers(script string) {
-	c.write("tests/tiers.txt", "# a comment\nfirst a/...\nfirst sim TestA TestB\nuncached smoke\nsecond slow\nsecond module\n")
+	c.write("tests/tiers.txt", "# a comment\nfirst a\nfirst sim TestA TestB\nuncached smoke\nsecond slow/...\nsecond module\n")
 	c.write("module/go.mod", "")
-	c.write("a/short/a_test.go", "func TestShort(t *testing.T) {\n}\n")
-	c.write("a/long/a_test.go", "func TestQuick(t *testing.T) {\n}\nfunc TestLong(t *testing.T) {\n\tneeds.Long(t)\n}\n"+
-		"func TestHelped(t *testing.T) {\n\tr.open(t)\n}\nfunc (r *rig) open(t *testing.T) {\n\tbrowser.Open(t)\n}\n")
-	c.write("a/whole/a_test.go", "func TestMain(m *testing.M) {\n\tfew = testing.Short()\n}\n")
 	c.fake("go", `case "$*" in
-"list -f"*) printf './a/%s\n' short long whole ;;
+"list -e"*" ./a ./...") printf 'github.com/raftlock/raftlock/%s\n' a sim sim/new slow slow/below slower smoke ;;
 *"test -vet=off"*) `+script+` ;;
 esac`)
 }
@@ -172,18 +168,19 @@ func TestEachTierRunsItsTests(t *testing.T) {
 	c.fakeTiers(`printf 'ok  \t%s\n' "programs=${RAFTLOCK_PROGRAMS##*/} seeds=$RAFTLOCK_SEED$RAPID_SEED $*" |
 		sed -E 's/ -(vet=off|(timeout|skip|p) [^ ]+)//g'`)
 	first := []string{
-		"programs=none seeds=11 test -short ./a/...\n",
+		"programs=none seeds=11 test -short ./a ./sim/new ./slower\n",
 		"programs=none seeds=11 test -short -run ^(TestA|TestB)$ ./sim\n",
 		"programs=bin seeds=11 test -count=1 ./smoke\n",
 	}
 	second := []string{
 		"programs=bin seeds=11 test -count=1 ./sim\n",
-		"test -count=1 ./slow ./a/whole\n",
-		"test -count=1 -run ^(TestHelped|TestLong)$ ./a/long\n",
+		"test -count=1 ./slow/...\n",
+		"test -count=1 ./a ./sim/new ./slower\n",
 		"test -count=1 -run ^TestPlannedRestartsPauseLittle$ ./sim/processes\n",
 	}
 	for _, try := range []struct{ args, want []string }{
 		{[]string{"test"}, first},
+		{[]string{"test", "WITHOUT=slower/..."}, []string{"test -short ./a ./sim/new\n", first[1], first[2]}},
 		{[]string{"test-all"}, slices.Concat(first, second, []string{"-C module test -count=1 ./...\n"})},
 		{[]string{"test-all", "WITHOUT=first module"}, second},
 	} {
@@ -200,8 +197,8 @@ func TestEachTierRunsItsTests(t *testing.T) {
 func TestOneFailureHidesNoOther(t *testing.T) {
 	c := newClone(t)
 	c.fakeTiers(`case "$*" in
-	*./a/...) printf -- '--- FAIL: TestA (1s)\nnoise\nFAIL\tgithub.com/raftlock/raftlock/fsm\t1s\n'; exit 1 ;;
-	*./slow*) echo curl >>"$RAFTLOCK_LEFT_OUT"; printf 'FAIL\tgithub.com/raftlock/raftlock/uds [build failed]\n'; exit 1 ;;
+	*-short*./a*) printf -- '--- FAIL: TestA (1s)\nnoise\nFAIL\tgithub.com/raftlock/raftlock/fsm\t1s\n'; exit 1 ;;
+	*./slow/...) echo curl >>"$RAFTLOCK_LEFT_OUT"; printf 'FAIL\tgithub.com/raftlock/raftlock/uds [build failed]\n'; exit 1 ;;
 	*module*) printf 'ok  \tthe module\n' ;;
 	esac`)
 	said, ok := c.make("test-all")

@@ -3,7 +3,6 @@ package structure
 import (
 	"go/ast"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -37,31 +36,15 @@ func tierLines(t *testing.T) (lines []tierLine) {
 	return lines
 }
 
-// No command would run the tests of a package that is in neither tier.
-func TestEveryPackageIsInOneTier(t *testing.T) {
-	var modules, tested []string
-	for _, file := range mustFiles(t) {
-		if dir, ok := strings.CutSuffix(file, "/go.mod"); ok {
-			modules = append(modules, dir)
-		} else if strings.HasSuffix(file, "_test.go") && !ignoredByGo(file) {
-			tested = append(tested, path.Dir(file))
-		}
-	}
-	slices.Sort(tested)
-	lines := tierLines(t)
-	for _, dir := range slices.Compact(tested) {
-		fits := func(l tierLine) bool { return matches(dir, l.pattern) }
-		advice := "Add the line \"first     " + dir + "\" if its tests are quick and need only Go, and otherwise \"second    " + dir + "\"."
-		if i := slices.IndexFunc(modules, func(m string) bool { return within(dir, m) }); i >= 0 {
-			fits = func(l tierLine) bool { return l.tier == "second" && l.pattern == modules[i] }
-			advice = "Add the line \"second    " + modules[i] + "\" for its module."
-		}
-		switch found := slices.DeleteFunc(slices.Clone(lines), func(l tierLine) bool { return !fits(l) }); len(found) {
-		case 0:
-			t.Errorf("%s is in neither tier of %s. %s", dir, tiersFile, advice)
-		case 1:
-		default:
-			t.Errorf("%s is on several lines of %s: %v. Keep one.", dir, tiersFile, found)
+// The pattern ./... does not reach a nested module, so no command would run its tests.
+func TestNestedModulesAreInTheSecondTier(t *testing.T) {
+	files, lines := mustFiles(t), tierLines(t)
+	for _, file := range files {
+		dir, isModule := strings.CutSuffix(file, "/go.mod")
+		isItsTest := func(f string) bool { return within(f, dir) && strings.HasSuffix(f, "_test.go") && !ignoredByGo(f) }
+		isItsLine := func(l tierLine) bool { return l.tier == "second" && l.pattern == dir }
+		if isModule && slices.ContainsFunc(files, isItsTest) && !slices.ContainsFunc(lines, isItsLine) {
+			t.Errorf("the module %s has tests: add the line \"second    %[1]s\" to %s", dir, tiersFile)
 		}
 	}
 }
