@@ -155,7 +155,7 @@ func TestAnotherPythonMakesItsEnvironments(t *testing.T) {
 
 // fakeTiers gives the clone a package of each kind, and a go command that runs script for "go test".
 func (c *clone) fakeTiers(script string) {
-	c.write("tests/tiers.txt", "# a comment\nfirst a\nfirst sim TestA TestB\nuncached smoke\nsecond slow/...\nsecond module\n")
+	c.write("tests/tiers.txt", "# a comment\nfirst a\nfirst sim TestA TestB\nuncached smoke\nsecond slow/...\nsecond a TestC TestD\nsecond module\n")
 	c.write("module/go.mod", "")
 	c.fake("go", `case "$*" in
 "list -e"*" ./a ./...") printf 'github.com/raftlock/raftlock/%s\n' a sim sim/new slow slow/below slower smoke ;;
@@ -166,9 +166,9 @@ esac`)
 func TestEachTierRunsItsTests(t *testing.T) {
 	c := newClone(t)
 	c.fakeTiers(`printf 'ok  \t%s\n' "programs=${RAFTLOCK_PROGRAMS##*/} seeds=$RAFTLOCK_SEED$RAPID_SEED $*" |
-		sed -E 's/ -(vet=off|(timeout|skip|p) [^ ]+)//g'`)
+		sed -E 's/ -(vet=off|(timeout|p) [^ ]+|skip [^ ]*Fire[^ ]*)//g'`)
 	first := []string{
-		"programs=none seeds=11 test -short ./a ./sim/new ./slower\n",
+		"programs=none seeds=11 test -short -skip ^(TestC|TestD)$ ./a ./sim/new ./slower\n",
 		"programs=none seeds=11 test -short -run ^(TestA|TestB)$ ./sim\n",
 		"programs=bin seeds=11 test -count=1 ./smoke\n",
 	}
@@ -180,7 +180,7 @@ func TestEachTierRunsItsTests(t *testing.T) {
 	}
 	for _, try := range []struct{ args, want []string }{
 		{[]string{"test"}, first},
-		{[]string{"test", "WITHOUT=slower/..."}, []string{"test -short ./a ./sim/new\n", first[1], first[2]}},
+		{[]string{"test", "WITHOUT=slower/..."}, []string{" ./a ./sim/new\n", first[1], first[2]}},
 		{[]string{"test-all"}, slices.Concat(first, second, []string{"-C module test -count=1 ./...\n"})},
 		{[]string{"test-all", "WITHOUT=first module"}, second},
 	} {
