@@ -14,6 +14,7 @@ from opentelemetry.sdk.trace.sampling import ALWAYS_OFF
 from test_requeue import end_session
 
 import raftlock
+from raftlock._acquire_trace import COPIES_MAX
 from raftlock._trace import current_metadata
 
 EXPORTER = InMemorySpanExporter()
@@ -84,6 +85,20 @@ def test_each_of_several_locks_has_its_own_span(spans):
         waits = [s for s in spans.get_finished_spans() if s.name == "wait"]
         assert [s.parent for s in waits] == [contexts["a"], contexts["c"]], "the agent has the wait of b"
         assert [(s.attributes["raftlock.lock"], seconds(s)) for s in waits] == [("b", 1)] * 2
+
+
+def test_many_locks_do_not_multiply_their_waits(spans):
+    names = [f"{n:02}" for n in range(60)]
+    with story() as c:
+        for n, name in enumerate(names[-10:], 1):
+            c.agent.stranger_takes(name)
+            c.world.after(n / 10, lambda name=name: c.agent.stranger_leaves(name))
+        c.lock_all(names)
+    calls = [s for s in spans.get_finished_spans() if s.name == "raftlock.acquire"]
+    waits = [s for s in spans.get_finished_spans() if s.name == "wait"]
+    assert len(calls) == len(names)
+    assert len(waits) <= COPIES_MAX
+    assert [s.attributes["raftlock.lock"] for s in waits if s.parent == calls[0].context] == names[-10:]
 
 
 def test_the_span_of_a_try_says_why_it_was_not_sent(spans):

@@ -19,6 +19,9 @@ from raftlock._lock import Lock
 from raftlock._trace import ACQUIRE, NO_SPAN, Span, start_span
 
 DELAYS_MAX = 256  # a call keeps only its latest delays
+# lock_all repeats each lock's delays below the spans of its other locks, but in at most this many children:
+# it makes them while it holds the locks, and an exporter queues only 2,048 spans by default.
+COPIES_MAX = 512
 # Behind this many requests of its session, an acquire counts as backlog until it is answered: its answer
 # waits in the socket behind theirs, which the agent cannot see.
 BACKLOG_AHEAD_MIN = 64
@@ -111,10 +114,13 @@ class _Traced(AcquireTrace):
 
     def _end(self) -> None:
         now, shift = self._clock(), self._to_wall_time
+        copies_left = COPIES_MAX
         for name, span in list(self._spans.items()):
             if span.is_recording():
+                copies_left -= len(self._delays)
                 for delay in self._delays:
-                    if delay.lock != name or not delay.agent_has_span:
+                    wanted = not delay.agent_has_span if delay.lock == name else copies_left >= 0
+                    if wanted:
                         span.add_child(delay.cause, delay.start + shift, delay.end + shift, delay.lock)
             del self._spans[name]  # after Ctrl-C, failed ends the others
             span.end(now + shift)
