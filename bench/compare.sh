@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# Measures the whole comparison of docs/speed.md, prints its tables, and draws docs/overload.svg.
+# It needs root, redis-server and an idle machine.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+programs=$(mktemp -d)
+trap 'rm -rf "$programs"' EXIT
+
+# This program is also RaftLock's client, so it is built like those that it builds.
+CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o "$programs" ./bench/speed ./cmd/sidecar ./cmd/raftlock
+
+# table TITLE FLAG...
+table() {
+	printf '\n## %s\n\n' "$1"
+	"$programs/speed" -programs "$programs" -sidecar "$programs/sidecar" -cli "$programs/raftlock" "${@:2}"
+}
+
+table 'Latency' -beside etcd,redlock -measure acquire -rtt 2ms -clients 1,16 -duration 1500ms
+table 'Locks and hand-offs per second' -beside etcd,redlock -measure acquire,hand-offs -clients 64 -contenders 16 -duration 1s
+table 'Shared sessions' -measure acquire,reads -clients 64 -share 16 -at voter -duration 1s
+table 'A short job' -measure run -duration 2s
+table 'Across regions' -measure acquire,reads,run -rtt 30ms -clients 16 -duration 2s
+table 'A killed holder or leader' -beside none -measure leader,holder -duration 1s
+table 'Failover at 2 ms' -measure outage -voters 3 -encrypt -rtt 2ms -duration 2s
+table 'Failover at 150 ms' -measure outage -voters 3 -encrypt -rtt 150ms -duration 3s
+table 'Overload' -overload docs/overload.svg -voters 3 -duration 4s
