@@ -45,9 +45,9 @@ func AdviceFor(text string, typos []Typo) string {
 }
 
 var commonTypos = []Typo{
-	NewTypo(`^ *\t`, "begins with a tab: indent with spaces"),
+	NewTypo(`^ *\t\s*\S`, "begins with a tab: indent with spaces"),
 	NewTypo("^\\s*```", "is Markdown: delete it"),
-	NewTypo(`^[^#"']*[\x{a0}\x{2000}-\x{200d}\x{202f}\x{2060}\x{3000}]`, "has a no-break space or another invisible character: type it again"),
+	NewTypo(`^[^#]*[\x{a0}\x{200b}\x{202f}]|^[ -]*([\w-]+:?)?[\x{2000}-\x{200d}\x{2060}\x{3000}]`, "has a no-break space or another invisible character: type it again"),
 }
 
 var (
@@ -57,7 +57,8 @@ var (
 )
 
 // Decode converts UTF-16, as Windows writes it, to UTF-8. It returns any other text unchanged.
-func Decode(text string) string {
+// intact is false if the UTF-16 has an incomplete character.
+func Decode(text string) (decoded string, intact bool) {
 	raw := []byte(text)
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
 		// UTF-16 begins with a byte order mark, or with an ASCII character and a zero byte.
@@ -66,16 +67,21 @@ func Decode(text string) string {
 			for i := range units {
 				units[i] = order.Uint16(raw[2*i:])
 			}
-			return string(utf16.Decode(units))
+			runes := utf16.Decode(units)
+			return string(runes), len(raw)%2 == 0 && slices.Equal(utf16.Encode(runes), units)
 		}
 	}
-	return text
+	return text, true
 }
 
 // Parse returns the root of the file's only document, or nil if it has none. An empty document, such as
 // the one after a last line "---", counts only if there is no other.
 func (f Format) Parse(path, text string) (root *yaml.Node, err error) {
-	decoder := yaml.NewDecoder(strings.NewReader(Decode(text)))
+	decoded, intact := Decode(text)
+	if !intact {
+		return nil, fmt.Errorf("%s has an incomplete UTF-16 character, so it may be cut off: check the file, and save it as UTF-8", path)
+	}
+	decoder := yaml.NewDecoder(strings.NewReader(decoded))
 	for {
 		var doc yaml.Node
 		switch err := decoder.Decode(&doc); {
@@ -101,8 +107,9 @@ func IsEmpty(root *yaml.Node) bool {
 // FindTypo returns an error about the first line with a known typo, or nil. Call it only for an invalid
 // file, because a valid one may have such a line too.
 func (f Format) FindTypo(path, text string) error {
+	text, _ = Decode(text)
 	typos := slices.Concat(commonTypos, f.Typos)
-	for i, line := range lineEnd.Split(strings.TrimPrefix(Decode(text), "\ufeff"), -1) {
+	for i, line := range lineEnd.Split(strings.TrimPrefix(text, "\ufeff"), -1) {
 		advice := AdviceFor(line, typos)
 		if !utf8.ValidString(line) || strings.Contains(line, "\x00") {
 			advice = "is not UTF-8: save the file as UTF-8"

@@ -44,6 +44,21 @@ func TestEveryEncodingGivesTheSameError(t *testing.T) {
 	}
 }
 
+// Without its last character, "50" would mean 5.
+func TestDamagedUTF16IsRefused(t *testing.T) {
+	for _, text := range []string{"\xff\xfe5\x000", "\xff\xfe5\x00\x00\xd8"} {
+		if _, err := (Format{}).Parse("f", text); err == nil || !strings.Contains(err.Error(), "incomplete UTF-16") {
+			t.Errorf("%q: got %v", text, err)
+		}
+	}
+}
+
+func TestValidLinesAreNotBlamed(t *testing.T) {
+	if err := (Format{}).FindTypo("f", "# a\n\t\n# b\nname: 東\u3000京\n"); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestSecretLineIsNotShown(t *testing.T) {
 	if _, err := (Format{Secret: true}).Parse("f", "a:\n\tb: secret\n"); err == nil || strings.Contains(err.Error(), "secret") {
 		t.Errorf("got %v", err)

@@ -69,6 +69,7 @@ func (r *reader) fail(n *yaml.Node, format string, args ...any) {
 var fileFormat = yamldoc.Format{Typos: []yamldoc.Typo{
 	yamldoc.NewTypo(`^[^#"']*(:|-|\[|,)\s*\*`, `has a word that begins with *: put it between quotes, such as "*/x"`),
 	yamldoc.NewTypo(`^[^#"']*\[[^#"']*\?`, `has a ? in brackets: put the word between quotes, such as ["db?"]`),
+	yamldoc.NewTypo(`^ *\t\s*$`, "is blank, but has a tab: delete it"),
 }}
 
 // fields maps each key of a YAML mapping to the function that parses its value.
