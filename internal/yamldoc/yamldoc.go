@@ -79,7 +79,9 @@ func Decode(text string) (decoded string, intact bool) {
 func (f Format) Parse(path, text string) (root *yaml.Node, err error) {
 	decoded, intact := Decode(text)
 	if !intact {
-		return nil, fmt.Errorf("%s has an incomplete UTF-16 character, so it may be cut off: check the file, and save it as UTF-8", path)
+		before, _, _ := strings.Cut(decoded, string(utf8.RuneError))
+		line := len(lineEnd.Split(before, -1))
+		return nil, fmt.Errorf("%s:%d: the line has an incomplete UTF-16 character: check that the file is not cut off, and save it as UTF-8", path, line)
 	}
 	decoder := yaml.NewDecoder(strings.NewReader(decoded))
 	for {

@@ -46,8 +46,8 @@ func TestEveryEncodingGivesTheSameError(t *testing.T) {
 
 // Without its last character, "50" would mean 5.
 func TestDamagedUTF16IsRefused(t *testing.T) {
-	for _, text := range []string{"\xff\xfe5\x000", "\xff\xfe5\x00\x00\xd8"} {
-		if _, err := (Format{}).Parse("f", text); err == nil || !strings.Contains(err.Error(), "incomplete UTF-16") {
+	for _, text := range []string{"\xff\xfe\n\x005\x000", "\xff\xfe\n\x00\x00\xd8\n\x00"} {
+		if _, err := (Format{}).Parse("f", text); err == nil || !strings.Contains(err.Error(), "f:2: the line has an incomplete UTF-16") {
 			t.Errorf("%q: got %v", text, err)
 		}
 	}
