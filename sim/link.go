@@ -50,17 +50,18 @@ type welcomed struct {
 
 // Dial implements link.Network.
 func (n *network) Dial(ctx context.Context, addr string, hello *linkpb.Hello) (link.UpConn, *linkpb.Welcome, error) {
-	return n.dial(ctx, addr, func(d *dial, server *incarnation, answer chan<- raft.RPCResponse) bool {
+	return n.dial(ctx, addr, false, func(d *dial, server *incarnation, answer chan<- raft.RPCResponse) bool {
 		return n.admit(d, addr, clone(hello), server, answer)
 	})
 }
 
 // dial asks for a link. admit runs on the host that was dialled, and answers with a welcomed.
-func (n *network) dial(ctx context.Context, addr string, admit func(*dial, *incarnation, chan<- raft.RPCResponse) bool) (link.UpConn, *linkpb.Welcome, error) {
+// connects says whether the link gets a TCP connection of its own.
+func (n *network) dial(ctx context.Context, addr string, connects bool, admit func(*dial, *incarnation, chan<- raft.RPCResponse) bool) (link.UpConn, *linkpb.Welcome, error) {
 	d := &dial{}
 	r, err := n.w.exchange(&exchange{
 		from: n.inc, addr: addr, kind: "link-up/hello", reply: "link-down/welcome",
-		once: true, timeout: n.w.Net.DialTimeout, quit: n.inc.ctx.Done(), errQuit: ErrDead, ctx: ctx,
+		once: true, connects: connects, timeout: n.w.Net.DialTimeout, quit: n.inc.ctx.Done(), errQuit: ErrDead, ctx: ctx,
 		serve: func(server *incarnation, answer chan<- raft.RPCResponse) bool { return admit(d, server, answer) },
 	})
 	if err != nil {

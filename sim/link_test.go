@@ -42,6 +42,20 @@ func TestLinkIsFIFO(t *testing.T) {
 	})
 }
 
+// A sidecar does not try a server again while a login there is open. So this time delays it after a partition.
+func TestLoginAcrossACutEndsWithTheConnect(t *testing.T) {
+	for name, cut := range map[string]func(*Net, *Host) func(){"there": (*Net).Deafen, "back": (*Net).Mute} {
+		inWorld(t, func(t *testing.T, w *World, a, b *Host) {
+			cut(w.Net, b)
+			began := time.Now()
+			_, _, err := a.network().logIn(t.Context(), b.Addr(), &linkpb.Login{})
+			if took := time.Since(began); !errors.Is(err, ErrTimeout) || took != link.ConnectTimeout {
+				t.Errorf("no way %s: got %v after %v", name, err, took)
+			}
+		})
+	}
+}
+
 func TestDialRefusals(t *testing.T) {
 	cases := []struct {
 		name  string

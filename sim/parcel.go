@@ -20,6 +20,8 @@ type parcel struct {
 	// deliver is called when the datagram arrives. No locks are held then. It must not
 	// wait.
 	deliver func()
+	// call, if not nil, is the exchange to which the datagram belongs.
+	call *call
 }
 
 // post sends a datagram. It may be lost, and then nobody is notified.
@@ -33,6 +35,7 @@ func (w *World) postLocked(p *parcel) {
 	p.w = w
 	delay, lost := w.Net.plan(p.from, p.to)
 	if lost || w.closed || w.Net.blocked(p.from, p.to, p.heartbeat) {
+		p.call.lose()
 		return
 	}
 	w.at(w.Now()+p.wait+delay, p.arrive)
@@ -50,6 +53,7 @@ func (p *parcel) arrive() {
 		w.mu.Unlock()
 		return
 	case w.Net.blocked(p.from, p.to, p.heartbeat):
+		p.call.lose()
 		w.mu.Unlock()
 		return
 	case p.from != p.to && p.to.holdUntil > w.Now():
@@ -78,6 +82,8 @@ type call struct {
 	done chan raft.RPCResponse
 	// here is the caller, there the server.
 	here, there party
+	// connectBy, unless it is zero, is when the call fails if one of its datagrams is lost.
+	connectBy time.Time
 
 	// server is the incarnation that serves the call. Until it has answered or crashed,
 	// the call is in server.calls. World.mu guards this.
@@ -109,6 +115,9 @@ type exchange struct {
 	prompt bool
 	// once means that SetRepeats does not repeat the question.
 	once bool
+	// connects means that the exchange opens a TCP connection. If a datagram is lost, it then fails
+	// after link.ConnectTimeout. Only a slow server gets the whole timeout.
+	connects bool
 }
 
 func (x *exchange) ended() <-chan struct{} {
@@ -133,6 +142,9 @@ func (w *World) exchange(x *exchange) (any, error) {
 	}
 	v := w.emit(here, there, x.kind)
 	c := &call{answer: make(chan raft.RPCResponse, 1), done: make(chan raft.RPCResponse, 2), here: here, there: there}
+	if x.connects {
+		c.connectBy = time.Now().Add(link.ConnectTimeout)
+	}
 	switch wall := w.Net.wallFor(x, to); {
 	case v.lost:
 		return nil, ErrBroken
@@ -145,7 +157,7 @@ func (w *World) exchange(x *exchange) (any, error) {
 	case w.Net.losesQuestion(x, to):
 		defer w.Net.questionLost(x, to)
 	default:
-		w.post(&parcel{from: here.host, to: to, heartbeat: x.heartbeat, wait: w.Net.untilReplaced(x, to), deliver: func() { w.serve(x, c, to) }})
+		w.post(&parcel{call: c, from: here.host, to: to, heartbeat: x.heartbeat, wait: w.Net.untilReplaced(x, to), deliver: func() { w.serve(x, c, to) }})
 		if !x.once {
 			w.repeat(x, to)
 		}
@@ -214,7 +226,7 @@ func (w *World) reply(x *exchange, c *call, r raft.RPCResponse) {
 		c.fail(ErrBroken)
 		return
 	}
-	w.post(&parcel{from: c.there.host, to: c.here.host, deliver: func() { c.finish(r) }})
+	w.post(&parcel{call: c, from: c.there.host, to: c.here.host, deliver: func() { c.finish(r) }})
 	if v.after != nil {
 		v.after()
 	}
@@ -240,6 +252,7 @@ func (w *World) serve(x *exchange, c *call, to *Host) {
 	case !up && !silent:
 		refuse()
 	case !up:
+		c.lose()
 	case x.quick != nil && x.quick(server, c.answer):
 		if x.prompt {
 			w.reply(x, c, <-c.answer)
@@ -258,7 +271,14 @@ func (w *World) serve(x *exchange, c *call, to *Host) {
 
 // reset notifies the caller that there will be no answer. World.mu must be held.
 func (w *World) reset(from *Host, c *call, err error) {
-	w.postLocked(&parcel{from: from, to: c.here.host, deliver: func() { c.fail(err) }})
+	w.postLocked(&parcel{call: c, from: from, to: c.here.host, deliver: func() { c.fail(err) }})
+}
+
+// lose notes that a datagram of the call will never arrive. c may be nil.
+func (c *call) lose() {
+	if c != nil && !c.connectBy.IsZero() {
+		time.AfterFunc(time.Until(c.connectBy), func() { c.fail(ErrTimeout) })
+	}
 }
 
 func (c *call) fail(err error) { c.finish(raft.RPCResponse{Error: err}) }

@@ -63,7 +63,7 @@ func (m *Member) startSidecar() {
 
 // logIn is like link.DialTenant. The tenants' port has the same address as the peer port.
 func (n *network) logIn(ctx context.Context, addr string, login *linkpb.Login) (link.UpConn, *linkpb.Welcome, error) {
-	return n.dial(ctx, addr, func(d *dial, server *incarnation, answer chan<- raft.RPCResponse) bool {
+	return n.dial(ctx, addr, true, func(d *dial, server *incarnation, answer chan<- raft.RPCResponse) bool {
 		handler, serves := n.w.handlerOf(server).(link.TenantHandler)
 		if !serves {
 			return false
