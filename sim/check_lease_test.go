@@ -35,3 +35,18 @@ func TestLeaseIsOverdueWithinOneTerm(t *testing.T) {
 		}
 	})
 }
+
+func TestLeaseIsNotOverdueAcrossARenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, began := newLeaseCheck(), time.Now()
+		for i, deadline := range []time.Duration{0, overdueMax, overdueMax} {
+			index := uint64(i + 1)
+			c.see(time.Since(began), &committed{index: index, term: 1, entry: &command.Entry{WallNanos: time.Now().UnixNano()}})
+			wrong := c.see(time.Since(began), read{lock: "x", token: 3, index: index, over: true, passed: deadline})
+			if sameLease := i == 2; (wrong != "") != sameLease {
+				t.Errorf("read %d: got %q", index, wrong)
+			}
+			time.Sleep(2 * overdueMax)
+		}
+	})
+}

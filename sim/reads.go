@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -27,13 +28,26 @@ func (c *Cluster) Get(ctx context.Context, m *Member, lock string) error {
 		// only if the leader has not changed during the read. If several share the lock, it
 		// is the lease of one of them.
 		if l.GetHolder().GetMode() == command.Mode_MODE_EXCLUSIVE && leader != nil && leader == c.Leader() && l.LeaseLeftNanos != nil {
-			r.believed, r.over = believed[r.token], *l.LeaseLeftNanos == 0
+			r.believed = believed[r.token]
+			if *l.LeaseLeftNanos == 0 {
+				r.passed, r.over = c.passedDeadline(fsm.ID(l.Holder.Session))
+			}
 			r.until = leader.Host.True(leader.Host.Clock()() + time.Duration(*l.LeaseLeftNanos))
 		}
 	}
 	c.Checks.tell(r)
 	c.Checks.count("reads")
 	return nil
+}
+
+// passedDeadline returns a session's leader deadline on the leader's clock, and whether it has passed.
+func (c *Cluster) passedDeadline(id fsm.ID) (time.Duration, bool) {
+	m, l := c.leadership()
+	if l == nil {
+		return 0, false
+	}
+	d, known := l.Deadline(id)
+	return d, known && d <= m.Host.Clock()()
 }
 
 // read reads random locks through random agents, until the schedule halts.
