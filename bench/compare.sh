@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures the whole comparison of docs/speed.md, prints its tables, and draws docs/overload.svg.
-# It needs root, redis-server and an idle machine.
+# It needs root, iproute2, redis-server and an idle machine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
