@@ -145,12 +145,17 @@ func (t *Telemetry) makeTraces(ctx context.Context, who *resource.Resource, env 
 		return
 	}
 	whole, cut := context.WithCancel(context.WithoutCancel(ctx)) // shutdown cancels this context
-	t.stopSending = cut
 	var batches []sdktrace.BatchSpanProcessorOption
 	if env.console {
 		batches = append(batches, sdktrace.WithBatchTimeout(consoleDelay))
 	}
-	t.traces = sdktrace.NewTracerProvider(sdktrace.WithBatcher(cancellableExporter{exporter, whole}, batches...), sdktrace.WithResource(who))
+	batcher := sdktrace.NewBatchSpanProcessor(cancellableExporter{exporter, whole}, batches...)
+	t.stopSending = func() {
+		cut()
+		// The provider omits this if a flush has outlasted its timeout. With a cancelled context, it does not wait.
+		_ = batcher.Shutdown(whole)
+	}
+	t.traces = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(batcher), sdktrace.WithResource(who))
 }
 
 // Instruments returns the metrics. On a nil Telemetry it returns nil, which measures

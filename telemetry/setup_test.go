@@ -396,8 +396,13 @@ func TestDeadCollectorHoldsNobodyUp(t *testing.T) {
 			span.End()
 			var flushing sync.WaitGroup
 			flushing.Go(tel.FlushSpans)
+			conn, err := l.Accept() // the flush has begun
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer func() { _ = conn.Close() }()
 			begin := time.Now()
-			err := tel.Shutdown(t.Context())
+			err = tel.Shutdown(t.Context())
 			flushing.Wait()
 			took := time.Since(begin)
 			t.Logf("bound %v, took %v", bound, took)
