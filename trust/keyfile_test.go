@@ -110,7 +110,7 @@ func TestNewLine(t *testing.T) {
 // Whatever a file contains, parse neither panics nor shows a part of it, and the keys that it
 // accepts can be used.
 func FuzzKeyFile(f *testing.F) {
-	f.Add(line(1) + "\r\n# comment\n" + line(2))
+	f.Add(line(1) + "\r\n# old\n" + line(2)) // a word that errors use could be spliced into a key
 	f.Add(line(1)[:40])
 	f.Fuzz(func(t *testing.T, file string) {
 		keys, err := parse(file)
