@@ -3,10 +3,8 @@ package httpapi
 import (
 	"bytes"
 	"encoding/json"
-	"maps"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,14 +13,22 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// fieldsOf returns the names of the fields in a JSON object.
-func fieldsOf(t *testing.T, body []byte) string {
+// withBareNames gives each field of a JSON object one spelling, such as "requestid".
+func withBareNames(t *testing.T, body []byte) []byte {
 	t.Helper()
-	all := make(map[string]json.RawMessage)
-	if err := json.Unmarshal(body, &all); err != nil {
+	var given map[string]json.RawMessage
+	if err := json.Unmarshal(body, &given); err != nil {
 		t.Fatal(err)
 	}
-	return strings.Join(slices.Collect(maps.Keys(all)), " ")
+	renamed := make(map[string]json.RawMessage)
+	for field, value := range given {
+		renamed[bare(field)] = value
+	}
+	body, err := json.Marshal(renamed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return body
 }
 
 // If parse accepts a body, the body is valid JSON, its values are within their bounds,
@@ -30,6 +36,7 @@ func fieldsOf(t *testing.T, body []byte) string {
 func FuzzParse(f *testing.F) {
 	for _, seed := range []string{
 		`{"key":"k","owner":"o","ttl":"30s"}`,
+		`{"key":"k","owner":"o","ttl":"30s","requestId":"r"}`,
 		`{"key":"a/b","owner":"o","ttl":"1m","wait":"5s","priority":-2,"metadata":{"a":"1"},"request_id":"r"}`,
 		`{"key":"\ud83d\ude00\\u","owner":"\"","ttl":"30s"}`, `{"key":"k","owner":"o","ttl":"30s"}x`, `{"key":"\ud800"}`, `[{}]`,
 	} {
@@ -43,7 +50,7 @@ func FuzzParse(f *testing.F) {
 		var plain struct {
 			Key       string            `json:"key"`
 			Owner     string            `json:"owner"`
-			RequestID string            `json:"request_id"`
+			RequestID string            `json:"requestid"`
 			Metadata  map[string]string `json:"metadata"`
 			Priority  int32             `json:"priority"`
 			TTL       string            `json:"ttl"`
@@ -52,8 +59,8 @@ func FuzzParse(f *testing.F) {
 		if !json.Valid(body) {
 			t.Fatalf("%q is understood, and is no JSON", body)
 		}
-		if err := json.Unmarshal(body, &plain); err != nil || strings.ContainsAny(fieldsOf(t, body), "-_") {
-			return // quoted numbers and other spellings of fields, which encoding/json reads differently
+		if err := json.Unmarshal(withBareNames(t, body), &plain); err != nil {
+			return // such as a quoted number, which encoding/json refuses
 		}
 		if q.key != plain.Key || q.owner != plain.Owner || q.requestID != plain.RequestID || q.priority != plain.Priority {
 			t.Fatalf("%q is understood as %+v", body, q)
