@@ -17,6 +17,8 @@ func TestStoryAddressReusedCommits(t *testing.T) {
 		defer agent.Close()
 		at := c.result(agent, agent.Open(1, 1, time.Minute)).Attachment
 		others := c.votersBut(old)
+		// A new cluster still writes entries. If the cut lost one, the leader would wait for its answer and send no other.
+		time.Sleep(time.Second)
 		c.caughtUp(others[1]) // it can be elected then, although nobody reaches it
 		c.W.Net.Partition([]*Host{old.Host, others[0].Host, agent.host})
 		c.W.MoveAddr(others[1].Host.Addr(), others[0].Host)
