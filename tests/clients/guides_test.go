@@ -50,12 +50,18 @@ func TestGoGuide(t *testing.T) {
 	})
 }
 
+// lineBuffering makes Python write whole lines, as it does to a terminal. With PYTHONUNBUFFERED it writes a
+// text and its newline separately, and a warning from another thread can come between them.
+const lineBuffering = "import sys\nsys.stdout.reconfigure(line_buffering=True)\n"
+
 func TestPythonGuide(t *testing.T) {
 	python, _ := devagent.Python(t, root)
+	site := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(site, "sitecustomize.py"), []byte(lineBuffering), 0o644))
 	followGuide(t, language{
 		client: "python",
 		env: []string{
-			"PYTHONUNBUFFERED=1", "PYTHONPATH=", "PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX=",
+			"PYTHONUNBUFFERED=", "PYTHONPATH=" + site, "PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX=",
 			"PIP_DISABLE_PIP_VERSION_CHECK=1", "PIP_CONSTRAINT=../raftlock/sdk/python/requirements/dev.txt",
 		},
 		edits: []string{"python3", python, "pip install", "pip install --no-compile", "psycopg", "psycopg==3.3.9"},
