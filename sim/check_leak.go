@@ -15,7 +15,7 @@ type leakCheck struct {
 	calm    *calm
 	beliefs *beliefs
 	// When each session and each hold was first found without a believer. A renewal of a
-	// session resets its time.
+	// session resets its time. So does its opening, because plain sessions reuse their ids.
 	sessions map[fsm.ID]time.Duration
 	holds    map[uint64]time.Duration
 	// When each session was first found to list a process that is gone, and when the process
@@ -36,7 +36,7 @@ func (c *leakCheck) see(at time.Duration, o any) string {
 	switch o := o.(type) {
 	case *committed:
 		o.events(func(e fsm.Event) {
-			if e.Kind == fsm.EventRenewed || e.Kind == fsm.EventEnded {
+			if e.Kind == fsm.EventOpened || e.Kind == fsm.EventRenewed || e.Kind == fsm.EventEnded {
 				delete(c.sessions, e.Session)
 			}
 		})
