@@ -80,7 +80,8 @@ print_report() {
 	for name in "${failed[@]}"; do
 		printf '\n==> from the log of %s\n' "$name"
 		{
-			grep -a -m3 -A4 -E '^(--- FAIL|FAIL|panic: |fatal error: |goleak: )' "$logs/$name.log"
+			grep -a -m3 -E ', seed [0-9]+: ' "$logs/$name.log" # with -v, a simulation says why long before FAIL
+			grep -a -m3 -A10 -E '^(--- FAIL|FAIL|panic: |fatal error: |goleak: )' "$logs/$name.log" | grep -av '^ok  '
 			tail -n 4 "$logs/$name.log"
 		} | cut -c1-240
 	done
