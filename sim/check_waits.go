@@ -44,6 +44,11 @@ func (c *waitsCheck) name() string { return "waits" }
 func (c *waitsCheck) see(at time.Duration, o any) string {
 	switch o := o.(type) {
 	case *committed:
+		o.events(func(e fsm.Event) {
+			if e.Kind == fsm.EventOpened { // plain sessions reuse their ids
+				delete(c.since, e.Session)
+			}
+		})
 		for _, x := range o.changes {
 			if x.Became == lockmodel.Held {
 				c.granted[x.Token] = at

@@ -2,7 +2,9 @@ package sim
 
 import (
 	"testing"
+	"time"
 
+	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/tests/lockmodel"
 )
 
@@ -32,5 +34,20 @@ func TestWhoJoinsAConvertedHoldIsAnswered(t *testing.T) {
 	see(asked{call: 4})
 	if c.see(0, answered{call: 4, token: 7}) == "" {
 		t.Error("one grant answered two calls")
+	}
+}
+
+// A plain session may keep a wait from the time of a fault. The next session with its id may not.
+func TestAbandonedWaitOfAReopenedPlainSession(t *testing.T) {
+	c, id := newWaitsCheck(&calm{judged: true}, &beliefs{}), fsm.PlainID("owner", "x")
+	abandoned := census{leader: true, sessions: []fsm.SessionInfo{{ID: id, Plain: true, Waits: 1}}}
+	c.see(time.Minute, abandoned)
+	if wrong := c.see(2*time.Minute, abandoned); wrong != "" {
+		t.Errorf("for the session from the time of the fault: %s", wrong)
+	}
+	c.see(3*time.Minute, &committed{outcome: fsm.Outcome{Events: [][]fsm.Event{{{Kind: fsm.EventOpened, Session: id}}}}})
+	c.see(3*time.Minute, abandoned)
+	if c.see(4*time.Minute, abandoned) == "" {
+		t.Error("the new session keeps a wait without a caller, and the checker is silent")
 	}
 }
