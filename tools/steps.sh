@@ -80,8 +80,9 @@ print_report() {
 	for name in "${failed[@]}"; do
 		printf '\n==> from the log of %s\n' "$name"
 		{
-			grep -a -m3 -E ', seed [0-9]+: ' "$logs/$name.log" # with -v, a simulation says why long before FAIL
-			grep -a -m3 -A10 -E '^(--- FAIL|FAIL|panic: |fatal error: |goleak: )' "$logs/$name.log" | grep -av '^ok  '
+			grep -a -m3 -E 'seed [0-9]+(: |, after )' "$logs/$name.log" # with -v, a simulation says why long before FAIL
+			grep -a -m3 '^FAIL.' "$logs/$name.log"
+			grep -a -m3 -A10 -E '^(--- FAIL|panic: |fatal error: |goleak: )' "$logs/$name.log" | grep -av '^ok  '
 			tail -n 4 "$logs/$name.log"
 		} | cut -c1-240
 	done
