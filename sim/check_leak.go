@@ -15,7 +15,8 @@ type leakCheck struct {
 	calm    *calm
 	beliefs *beliefs
 	// When each session and each hold was first found without a believer. A renewal of a
-	// session resets its time. So does its opening, because plain sessions reuse their ids.
+	// session resets its time. So does its opening: plain sessions reuse their ids, and a slow
+	// leader may have shown the previous one after its end.
 	sessions map[fsm.ID]time.Duration
 	holds    map[uint64]time.Duration
 	// When each session was first found to list a process that is gone, and when the process

@@ -50,8 +50,8 @@ func TestGoGuide(t *testing.T) {
 	})
 }
 
-// lineBuffering makes Python write whole lines, as it does to a terminal. With PYTHONUNBUFFERED it writes a
-// text and its newline separately, and a warning from another thread can come between them.
+// lineBuffering makes Python write whole lines to stdout, as it does to stderr. With PYTHONUNBUFFERED it writes
+// a text and its newline separately, and a warning from another thread can come between them.
 const lineBuffering = "import sys\nsys.stdout.reconfigure(line_buffering=True)\n"
 
 func TestPythonGuide(t *testing.T) {
