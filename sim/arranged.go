@@ -83,12 +83,13 @@ func (c *Cluster) misarranged() string {
 			return fmt.Sprintf("%s at %s is a member of Raft, and gone", s.ID, s.Address)
 		}
 		m := c.present()[i]
-		if m.node() == nil {
+		node := m.node()
+		if node == nil {
 			return m.Host.Name + " is a member of Raft, and runs no Raft server"
 		}
 		// Every member must know the newest voter, or a majority that includes it may not be able to elect a
 		// leader.
-		if known, err := m.node().Servers(); err != nil || !slices.Equal(known, servers) {
+		if known, err := node.Servers(); err != nil || !slices.Equal(known, servers) {
 			return m.Host.Name + " does not know the newest members of Raft"
 		}
 		if s.Address != m.Host.Addr() {

@@ -471,10 +471,10 @@ func (c *Cluster) Close() {
 // Inspect calls f with the state of m's replica. It returns false, and does not call f,
 // if m has no replica or is down.
 func (m *Member) Inspect(f func(*fsm.State)) bool {
-	a := m.Agent()
-	if a == nil || a.Node() == nil || !m.Host.Up() {
+	node := m.node()
+	if node == nil || !m.Host.Up() {
 		return false
 	}
-	a.Node().Inspect(f)
+	node.Inspect(f)
 	return true
 }

@@ -370,7 +370,11 @@ func (x *strike) removeVoter() {
 func changeMembers(leader *Member, change func(context.Context, *consensus.Configuration) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	l := leader.node().Leadership()
+	node := leader.node()
+	if node == nil {
+		return consensus.ErrNotLeading
+	}
+	l := node.Leadership()
 	if l == nil {
 		return consensus.ErrNotLeading
 	}
