@@ -5,6 +5,7 @@ import "time"
 // The number of acquires that a part may have in flight. windowMax is half of the leader's queue.
 const (
 	windowMin   = 16
+	windowSmall = 64
 	windowFirst = 256
 	windowMax   = 2048
 	// A new window also has room for one round trip at farRate acquires a second, so that distance does not slow a burst.
@@ -47,13 +48,7 @@ func (w *window) limit() int {
 
 // committed adapts the window to an answer. backlog is true if acquires wait for room.
 func (w *window) committed(t timing, inFlight int, backlog bool) {
-	// If the link is slow even with the smallest window, the cause is its route, and not this agent's load.
-	rerouted := w.size == windowMin && t.ahead < windowMin
-	if w.size == 0 || rerouted {
-		w.roundTrip = t.onLink
-	} else if t.onLink < w.roundTrip {
-		w.roundTrip -= (w.roundTrip - t.onLink) / time.Duration(w.size) // slowly, or jitter would look like a queue
-	}
+	w.estimateRoundTrip(t)
 	first := windowFirst + farRate*(w.roundTrip+t.replication).Seconds()
 	if w.size == 0 {
 		w.size = first
@@ -66,5 +61,23 @@ func (w *window) committed(t timing, inFlight int, backlog bool) {
 	w.size = min(max(w.size+change, windowMin), windowMax)
 	if !backlog { // room that is not used says nothing about the leader
 		w.size = min(w.size, max(first, 2*float64(inFlight)))
+	}
+}
+
+// estimateRoundTrip adapts the round trip to an answer. If the estimate is too high, the window misses a queue
+// on the link. If it is too low, the window shrinks for nothing.
+func (w *window) estimateRoundTrip(t timing) {
+	fewAhead := t.ahead < windowMin
+	// If the link is slow even with the smallest window, the cause is its route, and not this agent's load.
+	rerouted := fewAhead && w.size == windowMin
+	// A slow link's estimate may come from one unusually fast answer, so slower ones correct it. They do not
+	// if the window is large, or if they include the commit, because then their time grows with the load.
+	excludesCommit := t.replication > 0
+	mayRise := fewAhead && w.roundTrip > delayUsual && w.size < windowSmall && excludesCommit
+
+	if w.size == 0 || rerouted {
+		w.roundTrip = t.onLink
+	} else if t.onLink < w.roundTrip || mayRise {
+		w.roundTrip += (t.onLink - w.roundTrip) / time.Duration(w.size) // slowly, to smooth out jitter
 	}
 }

@@ -90,3 +90,47 @@ func TestWindowStaysSmallWhileOtherHostsFillTheQueue(t *testing.T) {
 		t.Errorf("the window is %d", n)
 	}
 }
+
+// batches is like rounds, but each round is sent at once, after the last one has been answered.
+func batches(w *window, count int, took func(n int) timing) (n int) {
+	for range count {
+		n = w.limit()
+		t := took(n)
+		for t.ahead = range n {
+			w.committed(t, n-t.ahead, true)
+		}
+	}
+	return n
+}
+
+func TestOneFastRoundDoesNotKeepTheWindowSmall(t *testing.T) {
+	const fast = 200 * time.Millisecond
+	const usual = fast + delayUsual + fast/2 // beside fast, it looks like the longest queue that is allowed
+	w := &window{size: windowMin}
+	batches(w, 1, always(timing{onLink: fast, replication: lan}))
+	if n := batches(w, 10, always(timing{onLink: usual, replication: lan})); n < windowFirst {
+		t.Errorf("the window is %d, and the round trip %v", n, w.roundTrip)
+	}
+}
+
+func TestQueueOnTheLinkDoesNotCountAsRoundTrip(t *testing.T) {
+	const ms = time.Millisecond
+	for name, x := range map[string]struct {
+		send                         func(*window, int, func(int) timing) int
+		roundTrip, each, replication time.Duration
+	}{
+		"near leader":   {batches, lan, 5 * ms, lan},
+		"large window":  {batches, 200 * ms, ms, lan},
+		"old leader":    {batches, 200 * ms, 5 * ms, 0},
+		"steady stream": {rounds, 200 * ms, 5 * ms, lan},
+	} {
+		var w window
+		w.committed(timing{onLink: x.roundTrip}, 1, false)
+		x.send(&w, 100, func(n int) timing {
+			return timing{onLink: x.roundTrip + time.Duration(n)*x.each, replication: x.replication}
+		})
+		if w.roundTrip != x.roundTrip {
+			t.Errorf("%s: the round trip went from %v to %v, and the window is %d", name, x.roundTrip, w.roundTrip, w.limit())
+		}
+	}
+}
