@@ -5,7 +5,7 @@ import "time"
 // The number of acquires that a part may have in flight. windowMax is half of the leader's queue.
 const (
 	windowMin   = 16
-	windowSmall = 64
+	windowSmall = 64 // below this, slow answers can raise a slow link's round trip
 	windowFirst = 256
 	windowMax   = 2048
 	// A new window also has room for one round trip at farRate acquires a second, so that distance does not slow a burst.
@@ -70,9 +70,9 @@ func (w *window) estimateRoundTrip(t timing) {
 	fewAhead := t.ahead < windowMin
 	// If the link is slow even with the smallest window, the cause is its route, and not this agent's load.
 	rerouted := fewAhead && w.size == windowMin
-	// A slow link's estimate may come from one unusually fast answer, so slower ones correct it. They do not
-	// if the window is large, or if they include the commit, because then their time grows with the load.
-	excludesCommit := t.replication > 0
+	// A slow link's estimate may come from one unusually fast answer, so slower answers may raise it.
+	// That must stop as the window grows: even the first acquires of a large message wait for all of it.
+	excludesCommit := t.replication > 0 // the leader is 0.8.0 or later
 	mayRise := fewAhead && w.roundTrip > delayUsual && w.size < windowSmall && excludesCommit
 
 	if w.size == 0 || rerouted {

@@ -105,7 +105,7 @@ func batches(w *window, count int, took func(n int) timing) (n int) {
 
 func TestOneFastRoundDoesNotKeepTheWindowSmall(t *testing.T) {
 	const fast = 200 * time.Millisecond
-	const usual = fast + delayUsual + fast/2 // beside fast, it looks like the longest queue that is allowed
+	const usual = fast + delayUsual + fast/2 // compared with fast, it looks like the longest queue that is allowed
 	w := &window{size: windowMin}
 	batches(w, 1, always(timing{onLink: fast, replication: lan}))
 	if n := batches(w, 10, always(timing{onLink: usual, replication: lan})); n < windowFirst {
@@ -113,7 +113,7 @@ func TestOneFastRoundDoesNotKeepTheWindowSmall(t *testing.T) {
 	}
 }
 
-func TestQueueOnTheLinkDoesNotCountAsRoundTrip(t *testing.T) {
+func TestWhenAQueueMustNotRaiseTheRoundTrip(t *testing.T) {
 	const ms = time.Millisecond
 	for name, x := range map[string]struct {
 		send                         func(*window, int, func(int) timing) int
@@ -131,6 +131,18 @@ func TestQueueOnTheLinkDoesNotCountAsRoundTrip(t *testing.T) {
 		})
 		if w.roundTrip != x.roundTrip {
 			t.Errorf("%s: the round trip went from %v to %v, and the window is %d", name, x.roundTrip, w.roundTrip, w.limit())
+		}
+	}
+}
+
+func TestQueueOnASlowLinkStillLimitsTheWindow(t *testing.T) {
+	const far = 200 * time.Millisecond
+	for _, each := range []time.Duration{5 * time.Millisecond, 10 * time.Millisecond, 50 * time.Millisecond} {
+		var w window
+		w.committed(timing{onLink: far}, 1, false)
+		n := batches(&w, 500, func(n int) timing { return timing{onLink: far + time.Duration(n)*each, replication: lan} })
+		if n > 100 {
+			t.Errorf("if each acquire adds %v, the window is %d", each, n)
 		}
 	}
 }
