@@ -21,6 +21,9 @@ func TestDevIsQuietAndHelpsASecondOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = log.Close() }()
+	if _, err := os.Stat("/dev/shm"); err == nil {
+		t.Setenv("TMPDIR", "/dev/shm") // on a busy disk, the agent would rightly warn of slow writes
+	}
 	a := startWith(t, log, log, nil)
 	over := time.After(inTime)
 	for said := false; !said; {
