@@ -261,11 +261,7 @@ func TestReadsDoNotHoldUpCommands(t *testing.T) {
 			slow := tenant("shop")
 			slow.Quotas.RequestsPerSecond = 100
 			shop, begin := v.connect(slow, "a"), &linkpb.Position{Index: v.node.AppliedIndex()}
-			for i := range 64 {
-				c := shop.plain(fmt.Sprint("shop/", i, strings.Repeat("x", 500)))
-				c.GetPlainAcquire().Owner = strings.Repeat("o", 500)
-				shop.ok(c)
-			}
+			shop.takeLargeLocks()
 			time.Sleep(time.Second)
 			asked := map[*sidecar]uint64{}
 			for i := range 50 {
@@ -287,6 +283,35 @@ func TestReadsDoNotHoldUpCommands(t *testing.T) {
 				t.Errorf("%s: after 3 MB of answers, the next has failed, or came after only %v", name, time.Since(start))
 			}
 		})
+	}
+}
+
+// One watch at a time, so that the result does not depend on the order of goroutines.
+func TestWatchesHaveTheirOwnPace(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		slow := tenant("shop")
+		slow.Quotas.RequestsPerSecond = 100
+		shop, begin := v.connect(slow, "a"), &linkpb.Position{Index: v.node.AppliedIndex()}
+		shop.takeLargeLocks()
+		time.Sleep(time.Second)
+		for i := range 50 {
+			if !shop.ask(watchAfter(begin)).GetOk() {
+				t.Fatal("a watch has failed")
+			}
+			start := time.Now()
+			if shop.ok(shop.plain(fmt.Sprint("shop/", i))); time.Since(start) > 10*time.Millisecond {
+				t.Fatalf("after %d answers to watches, a command took %v", i+1, time.Since(start))
+			}
+		}
+	})
+}
+
+// takeLargeLocks makes the answer to a list or a watch about 64 KB long.
+func (s *sidecar) takeLargeLocks() {
+	for i := range 64 {
+		c := s.plain(fmt.Sprint("shop/", i, strings.Repeat("x", 500)))
+		c.GetPlainAcquire().Owner = strings.Repeat("o", 500)
+		s.ok(c)
 	}
 }
 
