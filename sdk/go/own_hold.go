@@ -12,6 +12,9 @@ const (
 	ownHoldAfter = 5 * time.Second
 	// nestedAfter replaces it if the call's context comes from that hold.
 	nestedAfter = time.Second
+	// checkSpacing is the least average time between two repeated checks in one session. Each wakes a goroutine
+	// and takes the session's mutex, so too many of them would delay the heartbeats.
+	checkSpacing = 5 * time.Millisecond
 )
 
 // awaitDecision returns when the acquire is decided or ctx ends. Meanwhile it warns if the call waits
@@ -35,8 +38,16 @@ func (l *Lock) awaitDecision(ctx context.Context) {
 			l.session.log.Warn("waiting for a lock that this process holds itself; a nested call needs LockAgain",
 				"lock", l.name, "token", token)
 		}
-		timer.Reset(ownHoldAfter)
+		timer.Reset(l.session.checkInterval())
 	}
+}
+
+// checkInterval returns how long a waiter sleeps until it checks again for a hold of its own session.
+func (s *Session) checkInterval() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	waiters := s.backlog.Len() + len(s.locks) - len(s.held) // an upper bound: one name can have several holds
+	return max(ownHoldAfter, time.Duration(waiters)*checkSpacing)
 }
 
 // newlyBlocking returns the token of a hold of this session that has kept waiter in the queue for this

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -39,4 +40,26 @@ func TestWaitForItsOwnHoldIsLogged(t *testing.T) {
 			t.Errorf("printed as %s", got)
 		}
 	})
+}
+
+// The session gets the lock only after each waiter's first check.
+func TestManyWaitersCheckLessOften(t *testing.T) {
+	for waiters, want := range map[int]time.Duration{2: 15 * time.Second, 1000: 15 * time.Second, 3000: 20 * time.Second} {
+		withClient(t, func(t *testing.T, a *fakes, c *Client, log *logBook) {
+			a.current.Load().strangerTakes("hot")
+			began := time.Now()
+			for range waiters {
+				go func() { _, _ = c.Lock(t.Context(), "hot") }()
+			}
+			time.Sleep(ownHoldAfter + time.Second)
+			a.current.Load().strangerLeaves("hot")
+			for !log.has("holds itself") && time.Since(began) < time.Minute {
+				time.Sleep(time.Second)
+				synctest.Wait()
+			}
+			if got := time.Since(began); got != want {
+				t.Errorf("with %d waiters, the warning came after %v, want %v", waiters, got, want)
+			}
+		})
+	}
 }
