@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"sync"
 	"testing"
 	"time"
@@ -249,6 +250,7 @@ func TestWatches(t *testing.T) {
 }
 
 func TestCostGrowsWithTheWatchers(t *testing.T) {
+	debug.FreeOSMemory() // or collecting the garbage of earlier tests could count as a cost
 	h := startHost(t, 1)
 	c := h.client()
 	cost := func(watchers int) time.Duration {
