@@ -7,12 +7,12 @@ import (
 )
 
 const (
-	// ownHoldAfter is how long a call waits for one hold of its own session before that is logged.
+	// ownHoldAfter is how long a call must wait for one hold of its own session before that is logged.
 	// Shorter waits are normal among goroutines.
 	ownHoldAfter = 5 * time.Second
 	// nestedAfter replaces it if the call's context comes from that hold.
 	nestedAfter = time.Second
-	// checkSpacing is the least average time between two repeated checks in one session. Each wakes a goroutine
+	// checkSpacing limits a session to 200 repeated checks a second, on average. Each wakes a goroutine
 	// and takes the session's mutex, so too many of them would delay the heartbeats.
 	checkSpacing = 5 * time.Millisecond
 )

@@ -250,7 +250,7 @@ func TestWatches(t *testing.T) {
 }
 
 func TestCostGrowsWithTheWatchers(t *testing.T) {
-	debug.FreeOSMemory() // or collecting the garbage of earlier tests could count as a cost
+	debug.FreeOSMemory() // so that the garbage of earlier tests does not count
 	h := startHost(t, 1)
 	c := h.client()
 	cost := func(watchers int) time.Duration {
