@@ -187,3 +187,32 @@ func TestStoryPlainWaitOfAShortTTL(t *testing.T) {
 		}
 	})
 }
+
+// A free lock is granted with a wait's short lease, which ends before the agent hears of it. Another
+// owner has the lock in between. The caller is then told a new grant, never the expired one.
+func TestStoryPlainGrantExpiresUnheard(t *testing.T) {
+	story(t, func(c *Cluster) {
+		const ttl = 10 * time.Second
+		ctx, m := context.Background(), c.Forwarders[0]
+		a, b := c.plainAPI(m), c.plainAPI(c.Forwarders[1])
+		_, err := a.Acquire(ctx, &api.AcquireRequest{Lock: "opens the link", Owner: "o"})
+		c.must("acquire of another lock", err)
+		hearAgain := c.W.Net.Deafen(m.Host)
+		told := make(chan uint64, 1)
+		go func() {
+			r, _ := a.Acquire(ctx, plainFor("o", ttl, 100*time.Millisecond))
+			told <- r.GetLock().GetToken()
+		}()
+		time.Sleep(500 * time.Millisecond)
+		_, err = b.Acquire(ctx, plainFor("p", ttl, 0))
+		c.refusedFor("acquire during the unheard grant", err, "HELD", "no")
+		between, err := b.Acquire(ctx, plainFor("p", ttl, 3*time.Second))
+		c.must("acquire of p", err)
+		_, err = b.Release(ctx, &api.ReleaseRequest{Lock: "x", Owner: "p", Token: between.Lock.Token})
+		c.must("release of p", err)
+		hearAgain()
+		if token := <-told; token <= between.Lock.Token {
+			c.Fatal("o is told token %d, after p had %d", token, between.Lock.Token)
+		}
+	})
+}

@@ -139,3 +139,46 @@ func TestFaultsExcuse(t *testing.T) {
 		t.Errorf("during faults, and 1 ns after: %v", found)
 	}
 }
+
+// The history of the simulator's TestStoryPlainGrantExpiresUnheard: one call gets token 1, unheard, and then token 3.
+func TestGrantThatExpiredUnheard(t *testing.T) {
+	for _, test := range []struct {
+		name   string
+		valid  bool
+		change func(*History)
+	}{
+		{"a read shows it", true, func(*History) {}},
+		{"only a refusal shows it", true, func(h *History) { h.Reads = nil }},
+		{"only reads show both grants", true, func(h *History) { h.Acquires[0].Outcome, h.Acquires[0].Token = Unknown, 0 }},
+		{"only a refusal shows the second grant", true, func(h *History) {
+			h.Acquires[0].Outcome, h.Acquires[0].Token, h.Reads = Unknown, 0, h.Reads[:1]
+			h.Acquires[1].Over = 4 * second
+			h.Acquires[2].Asked, h.Acquires[2].Told = 5*second, 5*second+1
+		}},
+		{"in a session", false, func(h *History) { h.Acquires[0].Lease = 0 }},
+		{"the call was shorter than its lease", false, func(h *History) { h.Acquires[0].Lease = 10 * second }},
+		{"reads show two grants within one lease", false, func(h *History) {
+			h.Acquires[0].Outcome, h.Acquires[0].Token, h.Acquires[0].Lease = Unknown, 0, 10*second
+		}},
+		{"read before the call", false, func(h *History) { h.Reads[0].Asked, h.Reads[0].Told = 0, 1 }},
+		{"read after the next grant", false, func(h *History) { h.Reads[0].Asked, h.Reads[0].Told = 5*second, 5*second+1 }},
+		{"a grant after the one that was told", false, func(h *History) { h.Reads[1].Token = 4 }},
+		{"refused before the call", false, func(h *History) { h.Acquires[2].Asked, h.Acquires[2].Told = 0, 1 }},
+	} {
+		h := &History{
+			Acquires: []*Acquire{
+				{ID: "o", Asked: second, Told: 6 * second, Outcome: Done, Token: 3, Lease: second, Over: Never},
+				{ID: "p", Asked: 3 * second, Told: 4 * second, Outcome: Done, Token: 2, Over: Never},
+				{ID: "refused", Asked: 2 * second, Told: 2*second + 1, Outcome: Held, Over: Never},
+			},
+			Reads: []*Read{
+				{Asked: 2 * second, Told: 2*second + 1, Token: 1, Holder: "o"},
+				{Asked: 7 * second, Told: 7*second + 1, Token: 3, Holder: "o"},
+			},
+		}
+		test.change(h)
+		if found := Linear(h, linearWithin); (len(found) == 0) != test.valid {
+			t.Errorf("%s: found %v, want valid=%v", test.name, found, test.valid)
+		}
+	}
+}

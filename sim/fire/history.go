@@ -42,6 +42,8 @@ type Acquire struct {
 	Outcome     Outcome
 	Token       uint64 // 0 if nobody was told of a token
 	TTL         time.Duration
+	// Lease is the shortest lease that a grant of a plain request can have. It is 0 in a session.
+	Lease time.Duration
 	// Watched is true if an agent watches the process, so that its death ends the hold.
 	Watched bool
 	// Died is the earliest time at which the process may have been killed, or Never.

@@ -80,13 +80,24 @@ func (s *steps) history() linear.History {
 }
 
 // haunted reports whether a ghost may have caused the refusal. A ghost is a grant of
-// which nobody was ever told, because its client had given up or was dead. Ghosts are not
-// steps in the history, because with many of them the search would never end. Instead, a
-// refusal that a ghost can explain is left out.
+// which nobody was ever told, because it expired first, or its client had given up or was
+// dead. Ghosts are not steps in the history, because with many of them the search would
+// never end. Instead, a refusal that a ghost can explain is left out.
 func (s *steps) haunted(refused *Acquire) bool {
 	return slices.ContainsFunc(s.acquires, func(a *Acquire) bool {
-		return a.Token == 0 && a.Outcome != Held && a.Outcome != Void && a.Asked < refused.Told && a.Over > refused.Asked
+		if a.Token != 0 {
+			earlier := a.secondGrantBy(a.Told) && a.Asked < refused.Told && a.Told > refused.Asked
+			later := a.Outcome != Done && a.secondGrantBy(refused.Told)
+			return earlier || later
+		}
+		return a.Outcome != Held && a.Outcome != Void && a.Asked < refused.Told && a.Over > refused.Asked
 	})
+}
+
+// secondGrantBy reports whether the request can have got a second grant by this time. That
+// happens if a plain request's grant expires before its agent, which resends it, hears of that.
+func (a *Acquire) secondGrantBy(at time.Duration) bool {
+	return a.Lease > 0 && at-a.Asked >= a.Lease
 }
 
 // tell adds what reads have shown about grants of which their clients never heard: the
@@ -117,6 +128,16 @@ func (s *steps) tell() {
 		}
 		if a.Token == 0 && a.Outcome != Held && a.Outcome != Void {
 			a.Token, a.Told = r.Token, r.Told
+		}
+		// The read may show another grant of the same request. One that the caller was told of is the last.
+		earlier := r.Token < a.Token && a.secondGrantBy(a.Told)
+		later := a.Token != 0 && r.Token > a.Token && a.Outcome != Done && a.secondGrantBy(r.Told)
+		if earlier || later {
+			if granted[r.Token] == nil {
+				granted[r.Token] = &Acquire{Lock: r.Lock, Asked: a.Asked, Told: r.Told, Token: r.Token, Over: Never}
+				s.acquires = append(s.acquires, granted[r.Token])
+			}
+			a = granted[r.Token]
 		}
 		a.Told = min(a.Told, r.Told)
 	}

@@ -19,8 +19,9 @@ type Line struct {
 	// that is closed.
 	Session int `json:"session,omitempty"`
 
-	Lock string        `json:"lock,omitempty"`
-	TTL  time.Duration `json:"ttl,omitempty"`
+	Lock  string        `json:"lock,omitempty"`
+	TTL   time.Duration `json:"ttl,omitempty"`
+	Lease time.Duration `json:"lease,omitempty"` // see Acquire.Lease
 	// Watched is true if the agent watches the process.
 	Watched bool    `json:"watched,omitempty"`
 	Outcome Outcome `json:"outcome,omitempty"`
@@ -69,7 +70,7 @@ func (h *History) Add(client string, log []byte, died time.Duration) error {
 		switch l.Do {
 		case DoAcquire:
 			a := &Acquire{
-				ID: ID(client, l.Op), Lock: l.Lock, Asked: l.At, Told: Never, TTL: l.TTL, Watched: l.Watched, Died: died, Over: Never,
+				ID: ID(client, l.Op), Lock: l.Lock, Asked: l.At, Told: Never, TTL: l.TTL, Lease: l.Lease, Watched: l.Watched, Died: died, Over: Never,
 				Hold: Hold{FirstLost: Never, Refused: Never, GivenUp: Never, Released: Never},
 			}
 			acquires[l.Op] = a

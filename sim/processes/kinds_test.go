@@ -37,10 +37,12 @@ func (c *client) plainTurn(ctx context.Context, random *rand.Rand) {
 	}
 	owner := fire.ID(c.Name, op)
 	body := map[string]any{"key": name, "owner": owner, "ttl": c.TTL.String(), "metadata": map[string]string{idKey: owner}}
+	lease := c.TTL
 	if random.IntN(2) == 0 {
 		body["wait"] = fmt.Sprintf("%dms", 1+random.IntN(1000))
+		lease = time.Second // a wait has its own lease (decision 0015)
 	}
-	c.note(fire.Line{At: clock(), Do: fire.DoAcquire, Op: op, Lock: name, TTL: c.TTL})
+	c.note(fire.Line{At: clock(), Do: fire.DoAcquire, Op: op, Lock: name, TTL: c.TTL, Lease: lease})
 	r, outcome := c.http(ctx, http.MethodPost, "/locks/acquire", body)
 	c.note(fire.Line{At: clock(), Do: fire.DoAcquired, Op: op, Outcome: outcome, Token: r.Lock.Version})
 	if outcome != fire.Done {
