@@ -90,6 +90,7 @@ func (l *load) round() {
 		}
 		l.step(l.ownWays)
 	}
+	l.step(l.acknowledge)
 }
 
 // step runs a story with new names.
@@ -173,6 +174,18 @@ func (l *load) ownWays() error {
 		}
 		return err
 	})
+}
+
+// acknowledge makes a small call with the clients that are now idle. The state keeps the answers to a
+// session's last requests until a later one acknowledges them. After a burst, their number depends on
+// timing, and varies enough to look like a leak.
+func (l *load) acknowledge() error {
+	err := l.take(1).Unlock(l.t.Context())
+	for _, ttl := range []time.Duration{longTTL, shortTTL} {
+		l.use(ttl, l.forwarder)
+		err = errors.Join(err, l.all("granted", 1, 1))
+	}
+	return err
 }
 
 // take lets the rival take each worker's first n locks of this step.
