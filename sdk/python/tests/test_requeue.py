@@ -105,6 +105,47 @@ def test_a_wait_ends_with_a_session_that_held_a_lock(lost_first, several):
         want_lost(outer)
 
 
+def lose_in_an_outage(c: FakeClient) -> None:
+    """Let the lease run out. The client hears of its session's end 5 s later."""
+    c.agent.deaf = c.agent.silent = True
+    c.world.run(15)
+    c.world.after(5, lambda: end_session(c))
+
+
+@pytest.mark.parametrize("several", [False, True])
+def test_a_wait_after_the_block_of_a_lost_lock_goes_on(several):
+    with story() as c:
+        with pytest.raises(raftlock.LostError), c.lock_all(["a", "b"]) if several else c.lock("a"):
+            lose_in_an_outage(c)
+        assert (c.lock_all(["a", "b"]) if several else c.lock("a")).valid()
+
+
+@pytest.mark.parametrize("how", ["release", "start_release", "discard"])
+@pytest.mark.parametrize("during_the_wait", [False, True])
+def test_a_lost_lock_that_is_released_ends_no_wait(how, during_the_wait):
+    with story() as c:
+        lost = c.lock("a")
+        lose_in_an_outage(c)
+
+        def release() -> None:
+            with contextlib.suppress(raftlock.LostError):
+                getattr(lost, how)()
+
+        c.world.after(1, release) if during_the_wait else release()
+        assert c.lock("a").valid()
+
+
+@pytest.mark.parametrize("inner", ["outer", "inner"])
+def test_a_wait_fails_while_one_lost_handle_is_not_released(inner):
+    with story() as c:
+        outer = c.lock("outer")
+        with pytest.raises(raftlock.LostError), c.lock(inner, reentrant=True):
+            lose_in_an_outage(c)
+        with pytest.raises(raftlock.SessionEndedError):
+            c.lock("a")
+        want_lost(outer)
+
+
 def test_a_late_grant_fails_if_another_lock_was_lost():
     with story() as c:
         c.lock("outer")

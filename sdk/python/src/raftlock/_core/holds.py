@@ -28,7 +28,8 @@ class Holds:
         self.newly_lost: list[Hold] = []  # lost locks that are not logged yet
         self.granted = Granted()
         self.lapses = Lapses()
-        self._just_lost = False  # a caller has lost a lock, and the session was not renewed since
+        # The sequence numbers of the locks that were lost since the last renewal, and are not released yet.
+        self._just_lost: set[int] = set()
         self._seen_expired: list[Hold] = []  # by peek_expired, and not yet marked as lost
         self._stall = self._stall_end = 0  # the length and the end of this process's last stall
         self._renewals = Renewals(0)
@@ -121,7 +122,7 @@ class Holds:
         """
         self.session_deadline = max(self.session_deadline, deadline)
         if deadline > now:
-            self._just_lost = False
+            self._just_lost.clear()
         renewals = self._current_renewals()
         renewals.deadline = max(renewals.deadline, deadline)
 
@@ -135,9 +136,14 @@ class Holds:
         return [hold for hold in self._requests.holds.values() if hold.state is State.HELD]
 
     def just_lost(self, now: int) -> bool:
-        """Whether a caller has lost a lock since the session's last renewal."""
+        """Whether a caller has lost a lock since the session's last renewal, and has not released it."""
         self.lose_expired(now)
-        return self._just_lost
+        return bool(self._just_lost)
+
+    def forget_loss(self, hold: Hold) -> None:
+        """Note that a lost lock was released, so that its loss ends no wait."""
+        self._just_lost.discard(hold.seq)
+        self.lapses.discard(hold)
 
     def lapsed(self, caller: object, since: int, now: int) -> bool:
         """Whether an outage has cost the caller a lock since this time, or since the last renewal."""
@@ -188,7 +194,7 @@ class Holds:
         elif not hold.handed_over:
             self.end(hold, maybe_applied(err))  # granted and lost before the caller got the handle
         else:
-            self._just_lost = True
+            self._just_lost.add(hold.seq)
             if not _is_revoked(hold):
                 self.lapses.add(hold)
             self.end(hold, err)

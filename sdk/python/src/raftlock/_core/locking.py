@@ -207,7 +207,7 @@ class Locking:
     def _leave_lost(self, hold: Hold, entry: object) -> None:
         """If the lock was lost, note that this handle's caller no longer relies on it."""
         if hold.lost.is_set() and self._is_last(hold, entry):
-            self._holds.lapses.discard(hold)
+            self._holds.forget_loss(hold)
 
     def _is_last(self, hold: Hold, entry: object) -> bool:
         """Remove one handle of a reentrant lock, and return whether it was the last."""
