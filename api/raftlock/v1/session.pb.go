@@ -76,6 +76,63 @@ func (Mode) EnumDescriptor() ([]byte, []int) {
 	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{0}
 }
 
+// HoldEnd says why a client has stopped using a hold. It changes only what is recorded, and agents
+// before 0.9.0 ignore it.
+type HoldEnd int32
+
+const (
+	HoldEnd_HOLD_END_UNSPECIFIED HoldEnd = 0
+	// The application released it before its deadline.
+	HoldEnd_HOLD_END_RELEASED HoldEnd = 1
+	// It was not renewed in time.
+	HoldEnd_HOLD_END_NOT_RENEWED HoldEnd = 2
+	// Its maximum time ended.
+	HoldEnd_HOLD_END_MAXIMUM_TIME HoldEnd = 3
+)
+
+// Enum value maps for HoldEnd.
+var (
+	HoldEnd_name = map[int32]string{
+		0: "HOLD_END_UNSPECIFIED",
+		1: "HOLD_END_RELEASED",
+		2: "HOLD_END_NOT_RENEWED",
+		3: "HOLD_END_MAXIMUM_TIME",
+	}
+	HoldEnd_value = map[string]int32{
+		"HOLD_END_UNSPECIFIED":  0,
+		"HOLD_END_RELEASED":     1,
+		"HOLD_END_NOT_RENEWED":  2,
+		"HOLD_END_MAXIMUM_TIME": 3,
+	}
+)
+
+func (x HoldEnd) Enum() *HoldEnd {
+	p := new(HoldEnd)
+	*p = x
+	return p
+}
+
+func (x HoldEnd) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (HoldEnd) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_raftlock_v1_session_proto_enumTypes[1].Descriptor()
+}
+
+func (HoldEnd) Type() protoreflect.EnumType {
+	return &file_api_raftlock_v1_session_proto_enumTypes[1]
+}
+
+func (x HoldEnd) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use HoldEnd.Descriptor instead.
+func (HoldEnd) EnumDescriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{1}
+}
+
 // Reason is the machine-readable cause, the same in every interface.
 type Reason int32
 
@@ -179,11 +236,11 @@ func (x Reason) String() string {
 }
 
 func (Reason) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_raftlock_v1_session_proto_enumTypes[1].Descriptor()
+	return file_api_raftlock_v1_session_proto_enumTypes[2].Descriptor()
 }
 
 func (Reason) Type() protoreflect.EnumType {
-	return &file_api_raftlock_v1_session_proto_enumTypes[1]
+	return &file_api_raftlock_v1_session_proto_enumTypes[2]
 }
 
 func (x Reason) Number() protoreflect.EnumNumber {
@@ -192,7 +249,7 @@ func (x Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Reason.Descriptor instead.
 func (Reason) EnumDescriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{1}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{2}
 }
 
 type Standing_State int32
@@ -232,11 +289,11 @@ func (x Standing_State) String() string {
 }
 
 func (Standing_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_raftlock_v1_session_proto_enumTypes[2].Descriptor()
+	return file_api_raftlock_v1_session_proto_enumTypes[3].Descriptor()
 }
 
 func (Standing_State) Type() protoreflect.EnumType {
-	return &file_api_raftlock_v1_session_proto_enumTypes[2]
+	return &file_api_raftlock_v1_session_proto_enumTypes[3]
 }
 
 func (x Standing_State) Number() protoreflect.EnumNumber {
@@ -1400,7 +1457,9 @@ type Release struct {
 	Hold  uint64 `protobuf:"varint,2,opt,name=hold,proto3" json:"hold,omitempty"`
 	Token uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
 	// The client has marked the lock as lost. seq may be 0 then.
-	Lost          bool `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`
+	Lost bool `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`
+	// If lost: why. Optional.
+	Cause         HoldEnd `protobuf:"varint,5,opt,name=cause,proto3,enum=raftlock.v1.HoldEnd" json:"cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1461,6 +1520,13 @@ func (x *Release) GetLost() bool {
 		return x.Lost
 	}
 	return false
+}
+
+func (x *Release) GetCause() HoldEnd {
+	if x != nil {
+		return x.Cause
+	}
+	return HoldEnd_HOLD_END_UNSPECIFIED
 }
 
 // SetTTL changes the session's TTL. To lower it, the client must shorten its holder deadlines
@@ -1589,7 +1655,9 @@ type Belief struct {
 	// Non-zero: held with this token. Zero: waiting or not answered yet.
 	Token uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
 	// The lock's name, if the request is an acquire.
-	Lock          string `protobuf:"bytes,3,opt,name=lock,proto3" json:"lock,omitempty"`
+	Lock string `protobuf:"bytes,3,opt,name=lock,proto3" json:"lock,omitempty"`
+	// Set if the hold is listed only because its release has no answer yet. Optional.
+	Ended         HoldEnd `protobuf:"varint,4,opt,name=ended,proto3,enum=raftlock.v1.HoldEnd" json:"ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1645,9 +1713,19 @@ func (x *Belief) GetLock() string {
 	return ""
 }
 
+func (x *Belief) GetEnded() HoldEnd {
+	if x != nil {
+		return x.Ended
+	}
+	return HoldEnd_HOLD_END_UNSPECIFIED
+}
+
 // End releases everything and closes the session.
 type End struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The sender cleans up after a process that was killed, so the holds are recorded as that
+	// process's exit. Agents before 0.9.0 ignore it.
+	Killed        bool `protobuf:"varint,1,opt,name=killed,proto3" json:"killed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1680,6 +1758,13 @@ func (x *End) ProtoReflect() protoreflect.Message {
 // Deprecated: Use End.ProtoReflect.Descriptor instead.
 func (*End) Descriptor() ([]byte, []int) {
 	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *End) GetKilled() bool {
+	if x != nil {
+		return x.Killed
+	}
+	return false
 }
 
 type SessionResponse struct {
@@ -2652,24 +2737,27 @@ const file_api_raftlock_v1_session_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\" \n" +
 	"\x06Cancel\x12\x16\n" +
-	"\x06target\x18\x01 \x01(\x04R\x06target\"Y\n" +
+	"\x06target\x18\x01 \x01(\x04R\x06target\"\x85\x01\n" +
 	"\aRelease\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04hold\x18\x02 \x01(\x04R\x04hold\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x12\n" +
-	"\x04lost\x18\x04 \x01(\bR\x04lost\"7\n" +
+	"\x04lost\x18\x04 \x01(\bR\x04lost\x12*\n" +
+	"\x05cause\x18\x05 \x01(\x0e2\x14.raftlock.v1.HoldEndR\x05cause\"7\n" +
 	"\x06SetTTL\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1b\n" +
 	"\tttl_nanos\x18\x02 \x01(\x04R\bttlNanos\"^\n" +
 	"\tReconcile\x12\x12\n" +
 	"\x04next\x18\x01 \x01(\x04R\x04next\x12)\n" +
 	"\x05named\x18\x02 \x03(\v2\x13.raftlock.v1.BeliefR\x05named\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"D\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"p\n" +
 	"\x06Belief\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x12\n" +
-	"\x04lock\x18\x03 \x01(\tR\x04lock\"\x05\n" +
-	"\x03End\"\xa7\x03\n" +
+	"\x04lock\x18\x03 \x01(\tR\x04lock\x12*\n" +
+	"\x05ended\x18\x04 \x01(\x0e2\x14.raftlock.v1.HoldEndR\x05ended\"\x1d\n" +
+	"\x03End\x12\x16\n" +
+	"\x06killed\x18\x01 \x01(\bR\x06killed\"\xa7\x03\n" +
 	"\x0fSessionResponse\x123\n" +
 	"\battached\x18\x01 \x01(\v2\x15.raftlock.v1.AttachedH\x00R\battached\x12-\n" +
 	"\x06answer\x18\x02 \x01(\v2\x13.raftlock.v1.AnswerH\x00R\x06answer\x12-\n" +
@@ -2749,7 +2837,12 @@ const file_api_raftlock_v1_session_proto_rawDesc = "" +
 	"\x04Mode\x12\x12\n" +
 	"\x0eMODE_EXCLUSIVE\x10\x00\x12\x0f\n" +
 	"\vMODE_SHARED\x10\x01\x12\x0f\n" +
-	"\vMODE_PERMIT\x10\x02*\x9a\x04\n" +
+	"\vMODE_PERMIT\x10\x02*o\n" +
+	"\aHoldEnd\x12\x18\n" +
+	"\x14HOLD_END_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11HOLD_END_RELEASED\x10\x01\x12\x18\n" +
+	"\x14HOLD_END_NOT_RENEWED\x10\x02\x12\x19\n" +
+	"\x15HOLD_END_MAXIMUM_TIME\x10\x03*\x9a\x04\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tREASON_OK\x10\x01\x12\x0f\n" +
@@ -2790,92 +2883,95 @@ func file_api_raftlock_v1_session_proto_rawDescGZIP() []byte {
 	return file_api_raftlock_v1_session_proto_rawDescData
 }
 
-var file_api_raftlock_v1_session_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_api_raftlock_v1_session_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
 var file_api_raftlock_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_api_raftlock_v1_session_proto_goTypes = []any{
 	(Mode)(0),               // 0: raftlock.v1.Mode
-	(Reason)(0),             // 1: raftlock.v1.Reason
-	(Standing_State)(0),     // 2: raftlock.v1.Standing.State
-	(*Describe)(nil),        // 3: raftlock.v1.Describe
-	(*SetMinimum)(nil),      // 4: raftlock.v1.SetMinimum
-	(*SessionRequest)(nil),  // 5: raftlock.v1.SessionRequest
-	(*Terms)(nil),           // 6: raftlock.v1.Terms
-	(*Take)(nil),            // 7: raftlock.v1.Take
-	(*Convert)(nil),         // 8: raftlock.v1.Convert
-	(*Trace)(nil),           // 9: raftlock.v1.Trace
-	(*Open)(nil),            // 10: raftlock.v1.Open
-	(*Resume)(nil),          // 11: raftlock.v1.Resume
-	(*Join)(nil),            // 12: raftlock.v1.Join
-	(*Beat)(nil),            // 13: raftlock.v1.Beat
-	(*Acquire)(nil),         // 14: raftlock.v1.Acquire
-	(*Cancel)(nil),          // 15: raftlock.v1.Cancel
-	(*Release)(nil),         // 16: raftlock.v1.Release
-	(*SetTTL)(nil),          // 17: raftlock.v1.SetTTL
-	(*Reconcile)(nil),       // 18: raftlock.v1.Reconcile
-	(*Belief)(nil),          // 19: raftlock.v1.Belief
-	(*End)(nil),             // 20: raftlock.v1.End
-	(*SessionResponse)(nil), // 21: raftlock.v1.SessionResponse
-	(*Converted)(nil),       // 22: raftlock.v1.Converted
-	(*Reach)(nil),           // 23: raftlock.v1.Reach
-	(*Attached)(nil),        // 24: raftlock.v1.Attached
-	(*Answer)(nil),          // 25: raftlock.v1.Answer
-	(*Update)(nil),          // 26: raftlock.v1.Update
-	(*Standing)(nil),        // 27: raftlock.v1.Standing
-	(*Lease)(nil),           // 28: raftlock.v1.Lease
-	(*Reconciled)(nil),      // 29: raftlock.v1.Reconciled
-	(*Ended)(nil),           // 30: raftlock.v1.Ended
-	nil,                     // 31: raftlock.v1.Describe.MetadataEntry
-	nil,                     // 32: raftlock.v1.Acquire.MetadataEntry
+	(HoldEnd)(0),            // 1: raftlock.v1.HoldEnd
+	(Reason)(0),             // 2: raftlock.v1.Reason
+	(Standing_State)(0),     // 3: raftlock.v1.Standing.State
+	(*Describe)(nil),        // 4: raftlock.v1.Describe
+	(*SetMinimum)(nil),      // 5: raftlock.v1.SetMinimum
+	(*SessionRequest)(nil),  // 6: raftlock.v1.SessionRequest
+	(*Terms)(nil),           // 7: raftlock.v1.Terms
+	(*Take)(nil),            // 8: raftlock.v1.Take
+	(*Convert)(nil),         // 9: raftlock.v1.Convert
+	(*Trace)(nil),           // 10: raftlock.v1.Trace
+	(*Open)(nil),            // 11: raftlock.v1.Open
+	(*Resume)(nil),          // 12: raftlock.v1.Resume
+	(*Join)(nil),            // 13: raftlock.v1.Join
+	(*Beat)(nil),            // 14: raftlock.v1.Beat
+	(*Acquire)(nil),         // 15: raftlock.v1.Acquire
+	(*Cancel)(nil),          // 16: raftlock.v1.Cancel
+	(*Release)(nil),         // 17: raftlock.v1.Release
+	(*SetTTL)(nil),          // 18: raftlock.v1.SetTTL
+	(*Reconcile)(nil),       // 19: raftlock.v1.Reconcile
+	(*Belief)(nil),          // 20: raftlock.v1.Belief
+	(*End)(nil),             // 21: raftlock.v1.End
+	(*SessionResponse)(nil), // 22: raftlock.v1.SessionResponse
+	(*Converted)(nil),       // 23: raftlock.v1.Converted
+	(*Reach)(nil),           // 24: raftlock.v1.Reach
+	(*Attached)(nil),        // 25: raftlock.v1.Attached
+	(*Answer)(nil),          // 26: raftlock.v1.Answer
+	(*Update)(nil),          // 27: raftlock.v1.Update
+	(*Standing)(nil),        // 28: raftlock.v1.Standing
+	(*Lease)(nil),           // 29: raftlock.v1.Lease
+	(*Reconciled)(nil),      // 30: raftlock.v1.Reconciled
+	(*Ended)(nil),           // 31: raftlock.v1.Ended
+	nil,                     // 32: raftlock.v1.Describe.MetadataEntry
+	nil,                     // 33: raftlock.v1.Acquire.MetadataEntry
 }
 var file_api_raftlock_v1_session_proto_depIdxs = []int32{
-	31, // 0: raftlock.v1.Describe.metadata:type_name -> raftlock.v1.Describe.MetadataEntry
-	10, // 1: raftlock.v1.SessionRequest.open:type_name -> raftlock.v1.Open
-	11, // 2: raftlock.v1.SessionRequest.resume:type_name -> raftlock.v1.Resume
-	13, // 3: raftlock.v1.SessionRequest.beat:type_name -> raftlock.v1.Beat
-	14, // 4: raftlock.v1.SessionRequest.acquire:type_name -> raftlock.v1.Acquire
-	15, // 5: raftlock.v1.SessionRequest.cancel:type_name -> raftlock.v1.Cancel
-	16, // 6: raftlock.v1.SessionRequest.release:type_name -> raftlock.v1.Release
-	17, // 7: raftlock.v1.SessionRequest.set_ttl:type_name -> raftlock.v1.SetTTL
-	18, // 8: raftlock.v1.SessionRequest.reconcile:type_name -> raftlock.v1.Reconcile
-	20, // 9: raftlock.v1.SessionRequest.end:type_name -> raftlock.v1.End
-	12, // 10: raftlock.v1.SessionRequest.join:type_name -> raftlock.v1.Join
-	7,  // 11: raftlock.v1.SessionRequest.take:type_name -> raftlock.v1.Take
-	8,  // 12: raftlock.v1.SessionRequest.convert:type_name -> raftlock.v1.Convert
-	3,  // 13: raftlock.v1.SessionRequest.describe:type_name -> raftlock.v1.Describe
-	4,  // 14: raftlock.v1.SessionRequest.set_minimum:type_name -> raftlock.v1.SetMinimum
-	9,  // 15: raftlock.v1.SessionRequest.trace:type_name -> raftlock.v1.Trace
+	32, // 0: raftlock.v1.Describe.metadata:type_name -> raftlock.v1.Describe.MetadataEntry
+	11, // 1: raftlock.v1.SessionRequest.open:type_name -> raftlock.v1.Open
+	12, // 2: raftlock.v1.SessionRequest.resume:type_name -> raftlock.v1.Resume
+	14, // 3: raftlock.v1.SessionRequest.beat:type_name -> raftlock.v1.Beat
+	15, // 4: raftlock.v1.SessionRequest.acquire:type_name -> raftlock.v1.Acquire
+	16, // 5: raftlock.v1.SessionRequest.cancel:type_name -> raftlock.v1.Cancel
+	17, // 6: raftlock.v1.SessionRequest.release:type_name -> raftlock.v1.Release
+	18, // 7: raftlock.v1.SessionRequest.set_ttl:type_name -> raftlock.v1.SetTTL
+	19, // 8: raftlock.v1.SessionRequest.reconcile:type_name -> raftlock.v1.Reconcile
+	21, // 9: raftlock.v1.SessionRequest.end:type_name -> raftlock.v1.End
+	13, // 10: raftlock.v1.SessionRequest.join:type_name -> raftlock.v1.Join
+	8,  // 11: raftlock.v1.SessionRequest.take:type_name -> raftlock.v1.Take
+	9,  // 12: raftlock.v1.SessionRequest.convert:type_name -> raftlock.v1.Convert
+	4,  // 13: raftlock.v1.SessionRequest.describe:type_name -> raftlock.v1.Describe
+	5,  // 14: raftlock.v1.SessionRequest.set_minimum:type_name -> raftlock.v1.SetMinimum
+	10, // 15: raftlock.v1.SessionRequest.trace:type_name -> raftlock.v1.Trace
 	0,  // 16: raftlock.v1.Terms.mode:type_name -> raftlock.v1.Mode
-	14, // 17: raftlock.v1.Take.acquire:type_name -> raftlock.v1.Acquire
+	15, // 17: raftlock.v1.Take.acquire:type_name -> raftlock.v1.Acquire
 	0,  // 18: raftlock.v1.Convert.mode:type_name -> raftlock.v1.Mode
-	32, // 19: raftlock.v1.Acquire.metadata:type_name -> raftlock.v1.Acquire.MetadataEntry
-	6,  // 20: raftlock.v1.Acquire.terms:type_name -> raftlock.v1.Terms
-	19, // 21: raftlock.v1.Reconcile.named:type_name -> raftlock.v1.Belief
-	24, // 22: raftlock.v1.SessionResponse.attached:type_name -> raftlock.v1.Attached
-	25, // 23: raftlock.v1.SessionResponse.answer:type_name -> raftlock.v1.Answer
-	26, // 24: raftlock.v1.SessionResponse.update:type_name -> raftlock.v1.Update
-	28, // 25: raftlock.v1.SessionResponse.lease:type_name -> raftlock.v1.Lease
-	29, // 26: raftlock.v1.SessionResponse.reconciled:type_name -> raftlock.v1.Reconciled
-	30, // 27: raftlock.v1.SessionResponse.ended:type_name -> raftlock.v1.Ended
-	23, // 28: raftlock.v1.SessionResponse.reach:type_name -> raftlock.v1.Reach
-	22, // 29: raftlock.v1.SessionResponse.converted:type_name -> raftlock.v1.Converted
-	1,  // 30: raftlock.v1.Converted.reason:type_name -> raftlock.v1.Reason
-	27, // 31: raftlock.v1.Converted.standing:type_name -> raftlock.v1.Standing
-	1,  // 32: raftlock.v1.Reach.reason:type_name -> raftlock.v1.Reason
-	1,  // 33: raftlock.v1.Attached.reason:type_name -> raftlock.v1.Reason
-	1,  // 34: raftlock.v1.Answer.reason:type_name -> raftlock.v1.Reason
-	27, // 35: raftlock.v1.Answer.standing:type_name -> raftlock.v1.Standing
-	27, // 36: raftlock.v1.Update.standing:type_name -> raftlock.v1.Standing
-	2,  // 37: raftlock.v1.Standing.state:type_name -> raftlock.v1.Standing.State
-	1,  // 38: raftlock.v1.Standing.reason:type_name -> raftlock.v1.Reason
-	0,  // 39: raftlock.v1.Standing.mode:type_name -> raftlock.v1.Mode
-	27, // 40: raftlock.v1.Reconciled.standings:type_name -> raftlock.v1.Standing
-	25, // 41: raftlock.v1.Reconciled.answers:type_name -> raftlock.v1.Answer
-	1,  // 42: raftlock.v1.Ended.reason:type_name -> raftlock.v1.Reason
-	43, // [43:43] is the sub-list for method output_type
-	43, // [43:43] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	33, // 19: raftlock.v1.Acquire.metadata:type_name -> raftlock.v1.Acquire.MetadataEntry
+	7,  // 20: raftlock.v1.Acquire.terms:type_name -> raftlock.v1.Terms
+	1,  // 21: raftlock.v1.Release.cause:type_name -> raftlock.v1.HoldEnd
+	20, // 22: raftlock.v1.Reconcile.named:type_name -> raftlock.v1.Belief
+	1,  // 23: raftlock.v1.Belief.ended:type_name -> raftlock.v1.HoldEnd
+	25, // 24: raftlock.v1.SessionResponse.attached:type_name -> raftlock.v1.Attached
+	26, // 25: raftlock.v1.SessionResponse.answer:type_name -> raftlock.v1.Answer
+	27, // 26: raftlock.v1.SessionResponse.update:type_name -> raftlock.v1.Update
+	29, // 27: raftlock.v1.SessionResponse.lease:type_name -> raftlock.v1.Lease
+	30, // 28: raftlock.v1.SessionResponse.reconciled:type_name -> raftlock.v1.Reconciled
+	31, // 29: raftlock.v1.SessionResponse.ended:type_name -> raftlock.v1.Ended
+	24, // 30: raftlock.v1.SessionResponse.reach:type_name -> raftlock.v1.Reach
+	23, // 31: raftlock.v1.SessionResponse.converted:type_name -> raftlock.v1.Converted
+	2,  // 32: raftlock.v1.Converted.reason:type_name -> raftlock.v1.Reason
+	28, // 33: raftlock.v1.Converted.standing:type_name -> raftlock.v1.Standing
+	2,  // 34: raftlock.v1.Reach.reason:type_name -> raftlock.v1.Reason
+	2,  // 35: raftlock.v1.Attached.reason:type_name -> raftlock.v1.Reason
+	2,  // 36: raftlock.v1.Answer.reason:type_name -> raftlock.v1.Reason
+	28, // 37: raftlock.v1.Answer.standing:type_name -> raftlock.v1.Standing
+	28, // 38: raftlock.v1.Update.standing:type_name -> raftlock.v1.Standing
+	3,  // 39: raftlock.v1.Standing.state:type_name -> raftlock.v1.Standing.State
+	2,  // 40: raftlock.v1.Standing.reason:type_name -> raftlock.v1.Reason
+	0,  // 41: raftlock.v1.Standing.mode:type_name -> raftlock.v1.Mode
+	28, // 42: raftlock.v1.Reconciled.standings:type_name -> raftlock.v1.Standing
+	26, // 43: raftlock.v1.Reconciled.answers:type_name -> raftlock.v1.Answer
+	2,  // 44: raftlock.v1.Ended.reason:type_name -> raftlock.v1.Reason
+	45, // [45:45] is the sub-list for method output_type
+	45, // [45:45] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_api_raftlock_v1_session_proto_init() }
@@ -2914,7 +3010,7 @@ func file_api_raftlock_v1_session_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_raftlock_v1_session_proto_rawDesc), len(file_api_raftlock_v1_session_proto_rawDesc)),
-			NumEnums:      3,
+			NumEnums:      4,
 			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   0,

@@ -5,6 +5,10 @@ from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
+HOLD_END_MAXIMUM_TIME: HoldEnd
+HOLD_END_NOT_RENEWED: HoldEnd
+HOLD_END_RELEASED: HoldEnd
+HOLD_END_UNSPECIFIED: HoldEnd
 MODE_EXCLUSIVE: Mode
 MODE_PERMIT: Mode
 MODE_SHARED: Mode
@@ -99,14 +103,16 @@ class Beat(_message.Message):
     def __init__(self, clock_nanos: _Optional[int] = ...) -> None: ...
 
 class Belief(_message.Message):
-    __slots__ = ["lock", "seq", "token"]
+    __slots__ = ["ended", "lock", "seq", "token"]
+    ENDED_FIELD_NUMBER: _ClassVar[int]
     LOCK_FIELD_NUMBER: _ClassVar[int]
     SEQ_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    ended: HoldEnd
     lock: str
     seq: int
     token: int
-    def __init__(self, seq: _Optional[int] = ..., token: _Optional[int] = ..., lock: _Optional[str] = ...) -> None: ...
+    def __init__(self, seq: _Optional[int] = ..., token: _Optional[int] = ..., lock: _Optional[str] = ..., ended: _Optional[_Union[HoldEnd, str]] = ...) -> None: ...
 
 class Cancel(_message.Message):
     __slots__ = ["target"]
@@ -162,8 +168,10 @@ class Describe(_message.Message):
     def __init__(self, hold: _Optional[int] = ..., token: _Optional[int] = ..., metadata: _Optional[_Mapping[str, str]] = ..., number: _Optional[int] = ...) -> None: ...
 
 class End(_message.Message):
-    __slots__ = []
-    def __init__(self) -> None: ...
+    __slots__ = ["killed"]
+    KILLED_FIELD_NUMBER: _ClassVar[int]
+    killed: bool
+    def __init__(self, killed: bool = ...) -> None: ...
 
 class Ended(_message.Message):
     __slots__ = ["reason"]
@@ -240,16 +248,18 @@ class Reconciled(_message.Message):
     def __init__(self, standings: _Optional[_Iterable[_Union[Standing, _Mapping]]] = ..., unseen: _Optional[_Iterable[int]] = ..., answers: _Optional[_Iterable[_Union[Answer, _Mapping]]] = ..., more: bool = ...) -> None: ...
 
 class Release(_message.Message):
-    __slots__ = ["hold", "lost", "seq", "token"]
+    __slots__ = ["cause", "hold", "lost", "seq", "token"]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
     HOLD_FIELD_NUMBER: _ClassVar[int]
     LOST_FIELD_NUMBER: _ClassVar[int]
     SEQ_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    cause: HoldEnd
     hold: int
     lost: bool
     seq: int
     token: int
-    def __init__(self, seq: _Optional[int] = ..., hold: _Optional[int] = ..., token: _Optional[int] = ..., lost: bool = ...) -> None: ...
+    def __init__(self, seq: _Optional[int] = ..., hold: _Optional[int] = ..., token: _Optional[int] = ..., lost: bool = ..., cause: _Optional[_Union[HoldEnd, str]] = ...) -> None: ...
 
 class Resume(_message.Message):
     __slots__ = ["clock_nanos", "deadline_nanos", "long_lists", "process_key", "secret", "seq", "session", "ttl_nanos"]
@@ -416,6 +426,9 @@ class Update(_message.Message):
     def __init__(self, standing: _Optional[_Union[Standing, _Mapping]] = ...) -> None: ...
 
 class Mode(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
+
+class HoldEnd(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
 
 class Reason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
