@@ -853,7 +853,10 @@ type DrainRequest struct {
 	Cancel bool `protobuf:"varint,1,opt,name=cancel,proto3" json:"cancel,omitempty"`
 	// Revoke the locks that are held through this agent: their holders are notified, and lose them
 	// when their leases end at the latest.
-	Revoke        bool `protobuf:"varint,2,opt,name=revoke,proto3" json:"revoke,omitempty"`
+	Revoke bool `protobuf:"varint,2,opt,name=revoke,proto3" json:"revoke,omitempty"`
+	// The caller waits for a drain that it has begun: if that was cancelled, do not begin it again.
+	// After a restart of the agent, the drain does begin again. Agents before 0.9.0 ignore this.
+	Poll          bool `protobuf:"varint,3,opt,name=poll,proto3" json:"poll,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -902,6 +905,13 @@ func (x *DrainRequest) GetRevoke() bool {
 	return false
 }
 
+func (x *DrainRequest) GetPoll() bool {
+	if x != nil {
+		return x.Poll
+	}
+	return false
+}
+
 type DrainResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The agent can be stopped: nobody holds a lock here, and the other agents can go on
@@ -920,7 +930,9 @@ type DrainResponse struct {
 	Outlook []string `protobuf:"bytes,7,rep,name=outlook,proto3" json:"outlook,omitempty"`
 	// The cluster cannot do without this agent until another host is back. Until then the agent
 	// goes on granting locks, and revokes none.
-	WaitsForTurn  bool `protobuf:"varint,8,opt,name=waits_for_turn,json=waitsForTurn,proto3" json:"waits_for_turn,omitempty"`
+	WaitsForTurn bool `protobuf:"varint,8,opt,name=waits_for_turn,json=waitsForTurn,proto3" json:"waits_for_turn,omitempty"`
+	// Another call has cancelled the drain: do not stop the agent.
+	Cancelled     bool `protobuf:"varint,9,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1007,6 +1019,13 @@ func (x *DrainResponse) GetOutlook() []string {
 func (x *DrainResponse) GetWaitsForTurn() bool {
 	if x != nil {
 		return x.WaitsForTurn
+	}
+	return false
+}
+
+func (x *DrainResponse) GetCancelled() bool {
+	if x != nil {
+		return x.Cancelled
 	}
 	return false
 }
@@ -2423,10 +2442,11 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\x14RemoveServerResponse\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x18\n" +
 	"\aremoved\x18\x02 \x01(\bR\aremoved\x12\x18\n" +
-	"\aoutlook\x18\x03 \x03(\tR\aoutlook\">\n" +
+	"\aoutlook\x18\x03 \x03(\tR\aoutlook\"R\n" +
 	"\fDrainRequest\x12\x16\n" +
 	"\x06cancel\x18\x01 \x01(\bR\x06cancel\x12\x16\n" +
-	"\x06revoke\x18\x02 \x01(\bR\x06revoke\"\xe9\x01\n" +
+	"\x06revoke\x18\x02 \x01(\bR\x06revoke\x12\x12\n" +
+	"\x04poll\x18\x03 \x01(\bR\x04poll\"\x87\x02\n" +
 	"\rDrainResponse\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x14\n" +
 	"\x05holds\x18\x02 \x01(\x04R\x05holds\x12\x14\n" +
@@ -2435,7 +2455,8 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\x05votes\x18\x05 \x01(\bR\x05votes\x12\x14\n" +
 	"\x05leads\x18\x06 \x01(\bR\x05leads\x12\x18\n" +
 	"\aoutlook\x18\a \x03(\tR\aoutlook\x12$\n" +
-	"\x0ewaits_for_turn\x18\b \x01(\bR\fwaitsForTurn\"w\n" +
+	"\x0ewaits_for_turn\x18\b \x01(\bR\fwaitsForTurn\x12\x1c\n" +
+	"\tcancelled\x18\t \x01(\bR\tcancelled\"w\n" +
 	"\tLocalHold\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x14\n" +

@@ -30,15 +30,18 @@ class DisownResponse(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ...) -> None: ...
 
 class DrainRequest(_message.Message):
-    __slots__ = ["cancel", "revoke"]
+    __slots__ = ["cancel", "poll", "revoke"]
     CANCEL_FIELD_NUMBER: _ClassVar[int]
+    POLL_FIELD_NUMBER: _ClassVar[int]
     REVOKE_FIELD_NUMBER: _ClassVar[int]
     cancel: bool
+    poll: bool
     revoke: bool
-    def __init__(self, cancel: bool = ..., revoke: bool = ...) -> None: ...
+    def __init__(self, cancel: bool = ..., revoke: bool = ..., poll: bool = ...) -> None: ...
 
 class DrainResponse(_message.Message):
-    __slots__ = ["held", "holds", "leads", "outlook", "ready", "votes", "waits", "waits_for_turn"]
+    __slots__ = ["cancelled", "held", "holds", "leads", "outlook", "ready", "votes", "waits", "waits_for_turn"]
+    CANCELLED_FIELD_NUMBER: _ClassVar[int]
     HELD_FIELD_NUMBER: _ClassVar[int]
     HOLDS_FIELD_NUMBER: _ClassVar[int]
     LEADS_FIELD_NUMBER: _ClassVar[int]
@@ -47,6 +50,7 @@ class DrainResponse(_message.Message):
     VOTES_FIELD_NUMBER: _ClassVar[int]
     WAITS_FIELD_NUMBER: _ClassVar[int]
     WAITS_FOR_TURN_FIELD_NUMBER: _ClassVar[int]
+    cancelled: bool
     held: _containers.RepeatedCompositeFieldContainer[LocalHold]
     holds: int
     leads: bool
@@ -55,7 +59,7 @@ class DrainResponse(_message.Message):
     votes: bool
     waits: int
     waits_for_turn: bool
-    def __init__(self, ready: bool = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., held: _Optional[_Iterable[_Union[LocalHold, _Mapping]]] = ..., votes: bool = ..., leads: bool = ..., outlook: _Optional[_Iterable[str]] = ..., waits_for_turn: bool = ...) -> None: ...
+    def __init__(self, ready: bool = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., held: _Optional[_Iterable[_Union[LocalHold, _Mapping]]] = ..., votes: bool = ..., leads: bool = ..., outlook: _Optional[_Iterable[str]] = ..., waits_for_turn: bool = ..., cancelled: bool = ...) -> None: ...
 
 class FindHoldsRequest(_message.Message):
     __slots__ = ["after", "kept", "owner", "pattern", "plain", "user"]
