@@ -54,6 +54,9 @@ const (
 	// Position is the place in the queue when the wait began. The next request to be
 	// granted has position 1.
 	Position = attribute.Key(key.SpanPosition)
+	// Mode is how a waiter wants the lock, and HolderMode how its holder has it: "exclusive", "shared" or "permit".
+	Mode       = attribute.Key(key.SpanPrefix + "mode")
+	HolderMode = attribute.Key(key.SpanHolder + ".mode")
 	// Term and Index identify the log entry. Commands is how many commands were batched into it.
 	Term     = attribute.Key(key.SpanTerm)
 	Index    = attribute.Key(key.SpanIndex)

@@ -25,10 +25,11 @@ type budget struct {
 	leftOut map[string]int    // by message
 }
 
-// kind includes the level, so that ordinary waits hide no warning.
+// kind includes the level and an acquire's outcome, so that ordinary waits hide no warning and no failure.
 type kind struct {
 	message string
 	level   slog.Level
+	outcome string
 }
 
 type written struct {
@@ -38,7 +39,7 @@ type written struct {
 }
 
 // allows reports whether a line may be written, and counts it either way.
-func (r *Recorder) allows(message string, level slog.Level, s Subject, now time.Duration) bool {
+func (r *Recorder) allows(k kind, s Subject, now time.Duration) bool {
 	r.Tick(now)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -46,13 +47,13 @@ func (r *Recorder) allows(message string, level slog.Level, s Subject, now time.
 	if b.written == nil {
 		*b = budget{ends: now + interval, written: make(map[kind]*written), leftOut: make(map[string]int)}
 	}
-	w := b.written[kind{message, level}]
+	w := b.written[k]
 	if w == nil {
 		w = &written{ofLock: make(map[string]int), ofProcess: make(map[audit.Caller]int)}
-		b.written[kind{message, level}] = w
+		b.written[k] = w
 	}
 	if w.ofLock[s.Lock] == linesOfLock || w.ofProcess[s.Caller] == linesOfProcess || w.all == linesOfAll {
-		b.leftOut[message]++
+		b.leftOut[k.message]++
 		return false
 	}
 	w.all++

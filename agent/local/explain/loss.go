@@ -53,7 +53,7 @@ func (r *Recorder) Lapsed(s Subject, cause string, now time.Duration) {
 }
 
 func (r *Recorder) logEnd(message string, level slog.Level, s Subject, cause string, now time.Duration, attrs []any) {
-	if r.allows(message, level, s, now) {
+	if r.allows(kind{message: message, level: level}, s, now) {
 		r.log.Log(context.Background(), level, message, s.attrs(append([]any{"cause", cause}, attrs...)...)...)
 	}
 }

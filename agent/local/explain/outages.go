@@ -27,6 +27,9 @@ type outages struct {
 	heard    time.Duration // when the leader last answered
 	asked    time.Duration // when the first heartbeat since then was sent, or 0
 	linkLost bool          // a link has ended since then
+
+	linksLost       int
+	heardOnLostLink time.Duration // the value of heard when the latest link ended
 }
 
 func (o *outages) ongoing(now time.Duration) bool {
@@ -50,7 +53,16 @@ func (r *Recorder) BeatSent(now time.Duration) {
 func (r *Recorder) LinkLost() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.outages.linkLost = true
+	o := &r.outages
+	o.linkLost, o.heardOnLostLink = true, o.heard
+	o.linksLost++
+}
+
+// lostLinks returns how many links have ended, and when the leader last answered on one of them.
+func (r *Recorder) lostLinks() (count int, heard time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.outages.linksLost, r.outages.heardOnLostLink
 }
 
 // LeaderAnswered notes that a leader works, which ends any outage.
@@ -75,7 +87,7 @@ func (r *Recorder) Paused(from, now time.Duration) {
 	o.heard, o.asked = now, 0
 	r.mu.Unlock()
 	const message = "this agent was paused, or got no CPU time"
-	if r.allows(message, slog.LevelWarn, Subject{}, now) {
+	if r.allows(kind{message: message, level: slog.LevelWarn}, Subject{}, now) {
 		r.log.Warn(message, "gap", (now - from).Round(time.Millisecond))
 	}
 }

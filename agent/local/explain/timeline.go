@@ -1,7 +1,9 @@
 package explain
 
 import (
+	"cmp"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/uplink"
@@ -16,6 +18,10 @@ const (
 	slow = time.Second
 	// spanMin is the shortest period that gets a span, so that a fast acquire has none of them.
 	spanMin = 10 * time.Millisecond
+	// waitAfterOutage is how long an acquire must stay in the lock's queue after an outage, for that outage to count
+	// as Wait. If the wait ends sooner, the outage may have held up the release or the grant. Package spans has the
+	// same rule for raftlock trace.
+	waitAfterOutage = 500 * time.Millisecond
 )
 
 // spanOf names the spans that a Timeline makes. uplink.Spans has those of the other causes.
@@ -35,6 +41,11 @@ type Timeline struct {
 	holder        *command.Holder
 	holderCommand string
 	holderPID     int32
+
+	position     uint64        // the first place in the lock's queue, or 0
+	mode         string        // empty if it is not known
+	linksLost    int           // the Recorder's count when the leader last said that the acquire is queued
+	outageInWait time.Duration // the part of totals[Wait] that was also an outage
 }
 
 // Begin starts a Timeline with the cause Commit. spans may be nil.
@@ -50,6 +61,29 @@ func (t *Timeline) Enter(c Cause, now time.Duration) {
 	}
 }
 
+// Queued enters Wait. Call it each time the leader says that the acquire is in the lock's queue.
+func (t *Timeline) Queued(position uint64, mode string, now time.Duration) {
+	if t == nil {
+		return
+	}
+	t.Enter(Wait, now)
+	t.position, t.mode = cmp.Or(t.position, position), mode
+	t.linksLost, _ = t.recorder.lostLinks()
+}
+
+// blockedUntil returns the latest time in parts at which others are known to have had the lock, or 0.
+func (t *Timeline) blockedUntil(parts []period) time.Duration {
+	linksLost, heard := t.recorder.lostLinks()
+	for _, p := range slices.Backward(parts) {
+		// On a new link, a grant stays unknown until the leader has been asked again.
+		confirmed := t.linksLost == linksLost || p.to <= heard
+		if p.cause == Wait && confirmed && p.to-p.from >= waitAfterOutage {
+			return p.to
+		}
+	}
+	return 0
+}
+
 func (t *Timeline) endPeriod(now time.Duration) {
 	whole := period{t.cause, t.since, max(now, t.since)}
 	t.since = whole.to
@@ -57,8 +91,15 @@ func (t *Timeline) endPeriod(now time.Duration) {
 		t.totals[t.cause] += whole.to - whole.from
 		return
 	}
-	for _, p := range t.recorder.split(whole) {
-		t.totals[p.cause] += p.to - p.from
+	parts := t.recorder.split(whole)
+	blockedUntil := t.blockedUntil(parts)
+	for _, p := range parts {
+		cause := p.cause
+		if cause != Wait && p.to <= blockedUntil {
+			cause = Wait
+			t.outageInWait += p.to - p.from
+		}
+		t.totals[cause] += p.to - p.from
 		if name := spanOf[p.cause]; name != "" && p.to-p.from >= spanMin {
 			t.spans.AddPast(name, now-p.from, now-p.to)
 		}
@@ -111,18 +152,22 @@ func (t *Timeline) log(outcome string, s Subject, now time.Duration) {
 	if cause == Wait {
 		level = slog.LevelInfo
 	}
-	if !t.recorder.allows(message, level, s, now) {
+	if !t.recorder.allows(kind{message, level, outcome}, s, now) {
 		return
 	}
 	attrs := []any{"outcome", outcome, "took", (now - t.began).Round(time.Millisecond), "cause", cause.String()}
 	for c := range causes {
 		attrs = appendSet(attrs, c.String(), t.totals[c].Round(time.Millisecond))
 	}
+	attrs = appendSet(attrs, "outage_in_wait", t.outageInWait.Round(time.Millisecond))
 	if h := t.holder; h != nil {
 		attrs = append(attrs, "holder", h.Owner, "holder_token", h.Token)
 		attrs = appendSet(attrs, "holder_pid", t.holderPID)
 		attrs = appendSet(attrs, "holder_command", t.holderCommand)
 		attrs = appendSet(attrs, "kept", len(h.Session) == 0)
+		attrs = append(attrs, "holder_mode", uplink.ModeName(h.Mode))
 	}
+	attrs = appendSet(attrs, "position", t.position)
+	attrs = appendSet(attrs, "mode", t.mode)
 	t.recorder.log.Log(t.spans.Context(), level, message, s.attrs(attrs...)...)
 }

@@ -146,8 +146,7 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 				queued()
 			}
 			c.measureQueued(spans.Context(), w)
-			spans.SetHolder(r.whole)
-			spans.Waiting(w.want.Lock, r.Standings[0].Position)
+			c.noteQueued(w, spans, r)
 		case err == nil && c.endsSoon(r):
 			c.prepareRepeat(w)
 			w.granted, w.missed = w.want.RequestId != "", true

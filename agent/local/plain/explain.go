@@ -41,6 +41,16 @@ func (c *Client) beginTimeline(ctx context.Context, spans *uplink.Spans, now tim
 	return t
 }
 
+// noteQueued notes the answer r, which says that w is in the lock's queue.
+func (c *Client) noteQueued(w *wait, spans *uplink.Spans, r Reply) {
+	position, mode := r.Standings[0].Position, uplink.ModeName(w.terms.GetMode())
+	spans.SetHolder(r.whole)
+	spans.Waiting(w.want.Lock, position, mode)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	w.timeline.Queued(position, mode, c.cfg.Clock())
+}
+
 func (c *Client) endTimeline(ctx context.Context, w *wait, r Reply, outcome string, now time.Duration) {
 	w.timeline.End(outcome, now, func() explain.Subject {
 		s := explain.Subject{Lock: w.want.Lock, Owner: w.want.Owner, Caller: c.caller(ctx)}

@@ -12,6 +12,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/explain"
 	"github.com/raftlock/raftlock/agent/local/policy"
 	"github.com/raftlock/raftlock/agent/local/translate"
+	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/telemetry/measure"
@@ -86,8 +87,8 @@ func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duratio
 	switch st.State {
 	case command.Standing_STATE_WAITING:
 		e.position = st.Position
-		e.spans.Waiting(e.lock, st.Position)
-		e.timeline.Enter(explain.Wait, now)
+		e.spans.Waiting(e.lock, st.Position, e.wantedMode())
+		e.timeline.Queued(st.Position, e.wantedMode(), now)
 		s.meter.queued(e)
 		if !e.answered {
 			e.answered = true
@@ -110,6 +111,14 @@ func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duratio
 	case command.Standing_STATE_GONE:
 		s.endAcquire(e, st, "")
 	}
+}
+
+// wantedMode names the mode that an acquire asks for. It returns "" for one from before this agent's restart.
+func (e *entry) wantedMode() string {
+	if e.cmd == nil {
+		return ""
+	}
+	return uplink.ModeName(command.TermsOf(e.cmd).GetMode())
 }
 
 // revoke handles the news that a hold is revoked.

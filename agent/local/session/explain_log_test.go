@@ -63,10 +63,22 @@ func TestASlowAcquireNamesItsCause(t *testing.T) {
 		name, span, want string
 		story            func(s *side, a *app, ask func())
 	}{
-		{"a holder", "wait", "INFO" + line + "token=7 outcome=granted took=3s cause=wait wait=3s holder=uid:2@b holder_token=6 holder_pid=42 holder_command=backup user=uid:1", func(s *side, a *app, ask func()) {
+		{"a holder", "wait", "INFO" + line + "token=7 outcome=granted took=3s cause=wait wait=3s holder=uid:2@b holder_token=6 holder_pid=42 holder_command=backup holder_mode=exclusive position=1 mode=exclusive user=uid:1", func(s *side, a *app, ask func()) {
 			ask()
 			s.answer(s.proposal(), &linkpb.Proposed{Result: waiting(seq, "x"), HeldBy: &command.Holder{Session: make([]byte, 16), Owner: "uid:2@b", Token: 6}, HolderPid: 42, HolderCommand: "backup"})
 			s.live(3, a, true)
+			s.grants(a, seq, "x", 7)
+		}},
+		{"readers that outlast an outage", "no leader", "INFO" + line + "token=7 outcome=granted took=4s cause=wait wait=4s outage_in_wait=3s holder=o holder_token=6 holder_mode=shared position=2 mode=exclusive", func(s *side, a *app, ask func()) {
+			ask()
+			second := waiting(seq, "x")
+			second.Standings[0].Position = 2
+			s.answer(s.proposal(), &linkpb.Proposed{Result: second, HeldBy: &command.Holder{Session: make([]byte, 16), Owner: "o", Token: 6, Mode: command.Mode_MODE_SHARED}})
+			s.h.LinkDown()
+			s.live(3, a, false)
+			s.relink()
+			s.applied(s.reconcile(), waiting(seq, "x"))
+			s.live(1, a, true)
 			s.grants(a, seq, "x", 7)
 		}},
 		{"a slow disk", "forward", "WARN" + line + "token=7 outcome=granted took=3s cause=replication commit=1s replication=2s user", func(s *side, a *app, ask func()) {

@@ -330,7 +330,7 @@ func TestWhatNobodyRecordsIsFree(t *testing.T) {
 		e.spans = s.startSpans(e, nil)
 		e.spans.Sent(to)
 		e.spans.SetHolder(answer)
-		e.spans.Waiting("l", 1)
+		e.spans.Waiting("l", 1, "shared")
 		e.spans.Granted(1)
 		e.ends(api.Reason_REASON_OK)
 	}); n != 0 {

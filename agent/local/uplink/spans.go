@@ -8,6 +8,7 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/tracing"
 )
@@ -91,7 +92,7 @@ func (x *Spans) SetHolder(f *linkpb.Proposed) {
 	if by == nil {
 		return
 	}
-	x.heldBy = []attribute.KeyValue{tracing.HolderToken.Int64(int64(by.Token)), tracing.HolderOwner.String(by.Owner)}
+	x.heldBy = []attribute.KeyValue{tracing.HolderToken.Int64(int64(by.Token)), tracing.HolderOwner.String(by.Owner), tracing.HolderMode.String(ModeName(by.Mode))}
 	if by.Agent != "" { // a plain hold is attached to no agent
 		x.heldBy = append(x.heldBy, tracing.HolderAgent.String(by.Agent))
 	}
@@ -111,8 +112,19 @@ func (x *Spans) holderLinks() []trace.Link {
 	return []trace.Link{tracing.HolderLink(x.holder, x.heldBy...)}
 }
 
-// Waiting starts the wait span, unless there is one already.
-func (x *Spans) Waiting(lock string, position uint64) {
+// ModeName returns a mode as spans and log lines show it.
+func ModeName(m command.Mode) string {
+	switch m {
+	case command.Mode_MODE_SHARED:
+		return "shared"
+	case command.Mode_MODE_PERMIT:
+		return "permit"
+	}
+	return "exclusive"
+}
+
+// Waiting starts the wait span, unless there is one already. mode is empty if it is not known.
+func (x *Spans) Waiting(lock string, position uint64, mode string) {
 	if x == nil {
 		return
 	}
@@ -123,6 +135,9 @@ func (x *Spans) Waiting(lock string, position uint64) {
 	_, x.wait = x.tracer.Start(x.ctx, tracing.Wait, trace.WithLinks(x.holderLinks()...))
 	x.wait.SetAttributes(tracing.Lock.String(lock), tracing.Position.Int64(int64(position)))
 	x.wait.SetAttributes(x.heldBy...)
+	if mode != "" {
+		x.wait.SetAttributes(tracing.Mode.String(mode))
+	}
 }
 
 // Granted ends the wait span, if there is one.
