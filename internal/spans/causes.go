@@ -39,25 +39,74 @@ const minorShare = 0.05
 // Causes says where an acquire's time went, the largest part first. No time is counted twice. Minor causes
 // are left out, except for the lock's queue.
 func (s *Span) Causes() []Cause {
-	causes := slices.DeleteFunc(s.divideAmong(ranking), func(c Cause) bool {
+	causes := slices.DeleteFunc(s.divideAmong(ranking, withoutOutlastedOutages(s.Steps())), func(c Cause) bool {
 		return c.Took <= 0 || c.Span != "wait" && c.Took.Seconds() < minorShare*s.Took().Seconds()
 	})
 	slices.SortStableFunc(causes, func(a, b Cause) int { return cmp.Compare(b.Took, a.Took) })
 	return causes
 }
 
+// waitAfterOutage is how long an acquire must stay in the lock's queue after an outage, for that outage to count
+// as time in the queue. The agent's log has the same rule (package explain).
+const waitAfterOutage = 500 * time.Millisecond
+
+// withoutOutlastedOutages cuts from each outage the part that lies in a wait, if the lock was still taken after it.
+func withoutOutlastedOutages(steps []Step) []Step {
+	slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Compare(a.From, b.From) })
+	cut := slices.Clone(steps)
+	for _, wait := range steps {
+		if wait.Name != "wait" {
+			continue
+		}
+		until := blockedUntil(wait, steps)
+		for i, x := range cut {
+			if x.isOutage() && wait.From < x.end() && x.end() <= until {
+				cut[i].Took = max(wait.From-x.From, 0)
+			}
+		}
+	}
+	return cut
+}
+
+// blockedUntil returns the end of a wait's last period of waitAfterOutage without an outage, or else the wait's
+// start. steps are sorted by their start.
+func blockedUntil(wait Step, steps []Step) time.Duration {
+	until, recovered := wait.From, wait.From
+	for _, x := range steps {
+		if !x.isOutage() || x.From >= wait.end() {
+			continue
+		}
+		if x.From-recovered >= waitAfterOutage {
+			until = x.From
+		}
+		recovered = max(recovered, x.end())
+	}
+	if wait.end()-recovered >= waitAfterOutage {
+		return wait.end()
+	}
+	return until
+}
+
+func (x Step) end() time.Duration { return x.From + x.Took }
+
+func (x Step) isOutage() bool {
+	return x.Name == "no agent" || x.Name == "no leader" || x.Name == "open session"
+}
+
 // Waited returns how long an acquire was in the lock's queue, whatever else happened meanwhile.
-func (s *Span) Waited() time.Duration { return s.divideAmong([]Cause{{Span: "wait"}, {}})[0].Took }
+func (s *Span) Waited() time.Duration {
+	return s.divideAmong([]Cause{{Span: "wait"}, {}}, s.Steps())[0].Took
+}
 
 // divideAmong gives each moment of s to the first of the causes whose span covers it, or else to the last.
-func (s *Span) divideAmong(ranked []Cause) []Cause {
+func (s *Span) divideAmong(ranked []Cause, steps []Step) []Cause {
 	type edge struct {
 		at           time.Duration
 		rank, change int
 	}
 	rest, all := len(ranked)-1, max(s.Took(), 0)
 	edges := []edge{{0, rest, +1}, {all, rest, -1}}
-	for _, x := range s.Steps() {
+	for _, x := range steps {
 		rank := slices.IndexFunc(ranked, func(c Cause) bool { return c.Span == x.Name })
 		if from, to := max(x.From, 0), min(x.From+x.Took, all); rank >= 0 && from < to {
 			edges = append(edges, edge{from, rank, +1}, edge{to, rank, -1})
@@ -87,15 +136,4 @@ func (s *Span) Waits() (waits []*Span) {
 	}
 	slices.SortStableFunc(waits, func(a, b *Span) int { return cmp.Compare(a.Began(), b.Began()) })
 	return waits
-}
-
-// Behind names the holder of the longest wait that records one. It returns "" if none does.
-func (s *Span) Behind() (holder string) {
-	var longest time.Duration
-	for _, wait := range s.Waits() {
-		if wait.Holder() != "" && wait.Took() >= longest {
-			holder, longest = wait.Holder(), wait.Took()
-		}
-	}
-	return holder
 }

@@ -27,6 +27,13 @@ func TestSummaryBeginsWithTheMainCause(t *testing.T) {
 		{"an election", spans{step("serve", "forward", 10, 20), step("serve", "no leader", 10, 20)}, "10.00s of it with no leader"},
 		{"an election in a wait", spans{step("serve", "wait", 10, 20, ann...), step("serve", "no leader", 12, 20)},
 			"8.00s of it with no leader; 2.00s of it in the queue, behind ann (token 7)"},
+		{"a holder outlasts an outage", spans{step("serve", "wait", 10, 20, ann...), step("serve", "no leader", 11, 19)}, "10.00s of it in the queue, behind ann (token 7)"},
+		{"a holder outlasts a restart", spans{step("call", "wait", 10, 20), step("call", "no agent", 11, 17), step("call", "open session", 17, 19)}, "10.00s of it in the queue, behind somebody"},
+		{"one outage leads to another", spans{step("serve", "wait", 10, 20), step("serve", "no agent", 11, 17), step("serve", "no leader", 17, 20)},
+			"6.00s of it with no agent; 3.00s of it with no leader; 1.00s of it in the queue, behind somebody"},
+		{"a holder outlasts only the first", spans{step("serve", "wait", 10, 20), step("serve", "no agent", 11, 16), step("serve", "no leader", 17, 20)},
+			"7.00s of it in the queue, behind somebody; 3.00s of it with no leader"},
+		{"an outage before the wait", spans{step("serve", "no leader", 10, 17), step("serve", "wait", 17, 20)}, "7.00s of it with no leader; 3.00s of it in the queue, behind somebody"},
 		{"a wait that both record", spans{span("", "w", "call", "wait", 10_000, 16_000), step("serve", "wait", 12, 17, ann...), step("call", "no agent", 17, 20)},
 			"7.00s of it in the queue, behind ann (token 7); 3.00s of it with no agent"},
 		{"a wait's renewal", spans{step("serve", "wait", 10, 20), step("wait", "forward", 11, 19)}, "10.00s of it in the queue, behind somebody"},
@@ -36,7 +43,11 @@ func TestSummaryBeginsWithTheMainCause(t *testing.T) {
 		{"the leader's clock is behind", disk(1, 10), slowDisk},
 	} {
 		call := span("app", "call", "", "raftlock.acquire", 10_000, 20_000, "raftlock.lock", "a", "raftlock.outcome", "held")
-		got := Trees(append(c.below, call, step("call", "serve", 10, 20)))[0].Summary()
+		tree, behind := Trees(append(c.below, call, step("call", "serve", 10, 20)))[0], ""
+		for _, wait := range tree.Waits() {
+			behind += wait.Holder()
+		}
+		got := tree.Summary(behind)
 		if want := `"a": granted after 10.00s; ` + c.want; got != want {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, got, want)
 		}

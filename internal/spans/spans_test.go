@@ -41,13 +41,13 @@ func TestLines(t *testing.T) {
 	if len(trees) != 1 || !trees[0].IsAcquire() || !trees[0].IsWhole() {
 		t.Fatalf("%d trees, %+v", len(trees), trees[0])
 	}
-	if got, want := trees[0].Summary(), `"deploy": granted after 2.00s; 2.00s of it in the queue, behind ann on web-2 (token 7)`; got != want {
+	if got, want := trees[0].Summary(trees[0].Named("wait").Holder()), `"deploy": granted after 2.00s; 2.00s of it in the queue, behind ann on web-2 (token 7)`; got != want {
 		t.Errorf("%s", got)
 	}
 	want := `     2.00s |========================| web-1      serve                 the request at its agent
     4.00ms |=                       | web-1        forward             ask the leader
     2.00ms |=                       | n1             commit            the leader's work
-     2.00s |========================| web-1        wait                in the lock's queue; ann on web-2 (token 7) has it
+     2.00s |========================| web-1        wait                in the lock's queue; ann on web-2 (token 7) has it at first
 trace ab`
 	if got := strings.Join(trees[0].Lines(), "\n"); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
@@ -88,6 +88,6 @@ func TestSpansThatMakeNoSense(t *testing.T) {
 				t.Errorf("%q", line)
 			}
 		}
-		_ = tree.Summary()
+		_ = tree.Summary("")
 	}
 }

@@ -124,6 +124,9 @@ func (s *Span) Lines() []string {
 		}
 		if x.Holder != "" {
 			text += "; " + x.Holder + " has it"
+			if x.Name == "wait" {
+				text += " at first"
+			}
 		}
 		lines = append(lines, fmt.Sprintf("%10s |%s| %-10s %s", durationText(x.Took), bar(x, s.Took()), x.Process, text))
 	}
@@ -131,7 +134,8 @@ func (s *Span) Lines() []string {
 }
 
 // Summary returns one line with an acquire's outcome, its duration and its causes, the main one first.
-func (s *Span) Summary() string {
+// behind says whom it waited for, if that is known.
+func (s *Span) Summary(behind string) string {
 	text := fmt.Sprintf("%q: %s after %s", s.Lock(), s.Outcome(), durationText(s.Took()))
 	if len(s.Below) == 0 {
 		return text
@@ -139,7 +143,7 @@ func (s *Span) Summary() string {
 	for _, c := range s.Causes() {
 		text += fmt.Sprintf("; %s of it %s", durationText(c.Took), c.Text)
 		if c.Span == "wait" {
-			text += ", behind " + cmp.Or(s.Behind(), "somebody")
+			text += ", behind " + cmp.Or(behind, "somebody")
 		}
 	}
 	return text
@@ -178,6 +182,9 @@ func (s *Span) HeldBy() (token uint64, who string) {
 	a := s.GetAttributes()
 	return number(Attribute(a, "raftlock.holder.token")), cmp.Or(Attribute(a, "raftlock.holder.agent"), Attribute(a, "raftlock.holder.owner"))
 }
+
+// Position returns the place in the queue at which a wait span began, or 0 if it records none.
+func (s *Span) Position() uint64 { return number(Attribute(s.GetAttributes(), "raftlock.position")) }
 
 // Holder names who had the lock when the span began. It returns "" if the span records no holder.
 func (s *Span) Holder() string {

@@ -38,8 +38,8 @@ OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318.`,
 				"raftlock: waiting for traces; start agents with OTEL_EXPORTER_OTLP_ENDPOINT=%s\n", server.Link(), shell.Quote("http://"+listener.Addr().String()))
 			ctx, done := interruptible(cmd.Context())
 			defer done()
-			err = server.Serve(ctx, func(acquire *spans.Span) error {
-				_, err := fmt.Fprint(cmd.OutOrStdout(), acquireText(acquire))
+			err = server.Serve(ctx, func(acquire *spans.Span, behind string) error {
+				_, err := fmt.Fprint(cmd.OutOrStdout(), acquireText(acquire, behind))
 				return err
 			})
 			if err != nil {
@@ -56,9 +56,9 @@ OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318.`,
 }
 
 // acquireText describes an acquire, with a line for each step.
-func acquireText(acquire *spans.Span) string {
+func acquireText(acquire *spans.Span, behind string) string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "%s  %s\n", time.Unix(0, int64(acquire.GetEndTimeUnixNano())).Format(time.TimeOnly), plain(acquire.Summary()))
+	fmt.Fprintf(&text, "%s  %s\n", time.Unix(0, int64(acquire.GetEndTimeUnixNano())).Format(time.TimeOnly), plain(acquire.Summary(behind)))
 	for _, line := range acquire.Lines() {
 		text.WriteString(plain(line) + "\n")
 	}

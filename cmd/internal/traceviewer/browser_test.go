@@ -17,7 +17,7 @@ func TestPageInBrowser(t *testing.T) {
 	s := newServer(t)
 	ctx, stop := context.WithCancel(t.Context())
 	var serving sync.WaitGroup
-	serving.Go(func() { _ = s.Serve(ctx, func(*spans.Span) error { return nil }) })
+	serving.Go(func() { _ = s.Serve(ctx, func(*spans.Span, string) error { return nil }) })
 	t.Cleanup(func() { stop(); serving.Wait() }) // after the browser has ended
 	p := browser.Open(t, s.Link())
 	p.Sees("#none", "Nobody had to wait yet.")
@@ -27,7 +27,7 @@ func TestPageInBrowser(t *testing.T) {
 	scope.Spans = append(scope.Spans, &otlp.Span{TraceId: []byte("ann"), SpanId: []byte("x"), ParentSpanId: []byte("w"), Name: "a quick step",
 		StartTimeUnixNano: scope.Spans[0].StartTimeUnixNano, EndTimeUnixNano: scope.Spans[0].StartTimeUnixNano + 1})
 	s.add(data, time.Now())
-	p.Sees("#summary", "The acquire spent 100% of its time in the queue. The lock was granted after 20.00\u00a0s. For 20.00\u00a0s, ben on n1 (token 7) had it.")
+	p.Sees("#summary", "The acquire spent 100% of its time in the queue. The lock was granted after 20.00\u00a0s. For 20.00\u00a0s, it waited behind ben on n1 (token 7).")
 	p.Sees("#holders", "token 7, n1")
 	p.Click("Show 1 quick step")
 	p.Sees("#steps", "a quick step")

@@ -46,8 +46,8 @@ func New(l net.Listener, slower time.Duration) *Server {
 // lock names.
 func (s *Server) Link() string { return fmt.Sprintf("http://%s/%s/", s.listener.Addr(), s.secret) }
 
-// Serve calls show for each slow acquire, until ctx ends or show returns an error.
-func (s *Server) Serve(ctx context.Context, show func(*spans.Span) error) error {
+// Serve calls show for each slow acquire and whom it waited for, until ctx ends or show returns an error.
+func (s *Server) Serve(ctx context.Context, show func(acquire *spans.Span, behind string) error) error {
 	server := &http.Server{Handler: s, ReadHeaderTimeout: spansTimeout, ReadTimeout: time.Minute}
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = server.Serve(s.listener) }) // returns when the server is closed
@@ -58,7 +58,7 @@ func (s *Server) Serve(ctx context.Context, show func(*spans.Span) error) error 
 		select {
 		case now := <-tick.C:
 			for _, acquire := range s.next(now) {
-				if err := show(acquire); err != nil {
+				if err := show(acquire, s.behind(acquire)); err != nil {
 					return err
 				}
 			}

@@ -86,8 +86,7 @@ function causesText(a) {
 
 function waitText(a) {
   if (!a.waited) return '';
-  const others = a.holders.length > 1 ? `${a.holders.length} others had it` : `${a.behind || 'somebody else'} had it`;
-  return `For ${time(a.waited)}, ${others}.`;
+  return `For ${time(a.waited)}, it waited behind ${a.behind || 'somebody'}.`;
 }
 
 function drawOne(a) {

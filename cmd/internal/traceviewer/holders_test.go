@@ -1,0 +1,63 @@
+package traceviewer
+
+import (
+	"testing"
+	"time"
+
+	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
+
+	"github.com/raftlock/raftlock/internal/spans"
+)
+
+// annWaited is a wait from second 10 to second 30, which began behind cho's token 7.
+func annWaited(token, position, holderMode string) *otlp.TracesData {
+	return waited("ann", "n2", 10, 30, token, "position", position, "holder.token", "7", "holder.owner", "cho", "holder.mode", holderMode)
+}
+
+func TestTheLongestHolderIsBlamed(t *testing.T) {
+	ben := func(granted uint64, mode string) *otlp.TracesData {
+		return waited("ben", "n3", 9, granted, "8", "mode", mode)
+	}
+	ofTenant := annWaited("9", "2", "exclusive")
+	ofTenant.ResourceSpans[0].ScopeSpans[0].Spans[0].Attributes = attributes("lock", "without the prefix")
+	restarted := annWaited("", "1", "exclusive")
+	scope := restarted.ResourceSpans[0].ScopeSpans[0]
+	scope.Spans[1].EndTimeUnixNano = 11e9
+	scope.Spans = append(scope.Spans, &otlp.Span{TraceId: []byte("ann"), SpanId: []byte("sdk"), ParentSpanId: []byte("r"), Name: "wait", StartTimeUnixNano: 10e9, EndTimeUnixNano: 30e9})
+	const second = "ben on n3 (token 8), the longest of 2 holders"
+	for _, c := range []struct {
+		name       string
+		own, other *otlp.TracesData
+		want       string
+	}{
+		{"one holder", annWaited("9", "1", "exclusive"), nil, "cho (token 7)"},
+		{"the first", annWaited("9", "2", "exclusive"), ben(29, "exclusive"), "cho (token 7), the longest of 2 holders"},
+		{"the second, until a timeout", annWaited("", "2", "exclusive"), ben(11, "exclusive"), second},
+		{"a tenant", ofTenant, ben(11, "exclusive"), second},
+		{"a grant after the timeout", annWaited("", "1", "exclusive"), ben(31, "exclusive"), "cho (token 7)"},
+		{"an untraced waiter", annWaited("9", "2", "exclusive"), nil, "cho (token 7) or an earlier waiter"},
+		{"two of three are untraced", annWaited("11", "4", "exclusive"), ben(11, "exclusive"), "ben on n3 (token 8) or 2 earlier waiters"},
+		{"readers", annWaited("9", "1", "shared"), nil, "readers (token 7)"},
+		{"readers after a writer", annWaited("9", "2", "exclusive"), ben(11, "shared"), "readers (token 8), the longest of 2 holders"},
+		{"permits", annWaited("9", "2", "permit"), ben(11, "permit"), "holders of permits"},
+		{"an agent that restarted early", restarted, nil, ""},
+	} {
+		r := &receiver{}
+		r.add(c.own, time.Now())
+		r.add(c.other, time.Now())
+		if got := r.behind(spans.Trees(c.own.ResourceSpans)[0]); got != c.want {
+			t.Errorf("%s: behind %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestAnAcquireIsShownOnceOtherHoldersHadTimeToReport(t *testing.T) {
+	for token, wantAtOnce := range map[string]int{"8": 1, "9": 0, "": 0} {
+		r, ended := &receiver{}, time.Unix(30, 0)
+		r.add(annWaited(token, "1", "exclusive"), ended.Add(time.Second))
+		atOnce, later := len(r.next(ended.Add(time.Second))), len(r.next(ended.Add(spansTimeout)))
+		if atOnce != wantAtOnce || atOnce+later != 1 {
+			t.Errorf("token %q: shown %d times at once, and %d times later", token, atOnce, later)
+		}
+	}
+}
