@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/errortext"
 )
 
 // These are the errors with which a call can fail; compare with errors.Is. If there is an
@@ -216,7 +217,7 @@ func FromStatus(err error) error {
 	case !fromAgent && ended != nil:
 		return cancelledError(raftlockv1.Reason_REASON_OK, AppliedUnknown, fmt.Errorf("%w: %w", ended, err))
 	case !fromAgent:
-		return &Error{Applied: AppliedUnknown, cause: err}
+		return &Error{Applied: AppliedUnknown, cause: withSocketHint(err)}
 	}
 	e := &Error{Detail: status.Convert(err).Message(), Applied: AppliedUnknown, cause: ended}
 	if info.GetMetadata()["applied"] == string(AppliedNo) {
@@ -246,6 +247,14 @@ func socketDenied(dial error) *Error {
 	}
 	return &Error{Reason: raftlockv1.Reason_REASON_DENIED, Applied: AppliedNo, cause: fmt.Errorf(
 		"%w; join the group that owns the socket (ls -l shows it) and log in again, or run as root", dial)}
+}
+
+// withSocketHint explains gRPC's error for a call to the admin socket. It returns other errors unchanged.
+func withSocketHint(err error) error {
+	if !errortext.IsAdminSocket(err) {
+		return err
+	}
+	return fmt.Errorf("%w (%s)", err, errortext.AdminSocket)
 }
 
 // maybeApplied returns a copy of e with AppliedUnknown, for a request that was already sent.

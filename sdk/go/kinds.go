@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/errortext"
 )
 
 // terms say how a lock is held.
@@ -49,7 +50,11 @@ func refusalOfOldAgent(err error) error {
 	if _, explained := errorInfo(err); explained || status.Code(err) != codes.Unimplemented {
 		return err
 	}
-	st, _ := status.New(codes.Unimplemented, errOldAgent().Detail).WithDetails(&errdetails.ErrorInfo{
+	detail := errOldAgent().Detail
+	if errortext.IsAdminSocket(err) {
+		detail = withSocketHint(err).Error()
+	}
+	st, _ := status.New(codes.Unimplemented, detail).WithDetails(&errdetails.ErrorInfo{
 		Domain: errorDomain, Reason: "UNSUPPORTED", Metadata: map[string]string{"applied": string(AppliedNo)}})
 	return st.Err()
 }

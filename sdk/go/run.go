@@ -9,6 +9,9 @@ import (
 	"io/fs"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
@@ -21,7 +24,7 @@ const (
 
 // run keeps one stream to the agent open until the session has ended.
 func (s *Session) run(ctx context.Context) {
-	for ctx.Err() == nil {
+	for warned := false; ctx.Err() == nil; {
 		st, err := s.cfg.dial(ctx)
 		if err == nil {
 			err = useStream(ctx, &sessionStream{Stream: st, session: s}, s.read, s.transmit)
@@ -32,6 +35,10 @@ func (s *Session) run(ctx context.Context) {
 		pause := s.streamClosed(err)
 		if s.finishIfDenied(err) {
 			return
+		}
+		if !warned && status.Code(err) == codes.Unimplemented { // unlike an outage, this does not pass
+			warned = true
+			s.cfg.lines.Warn(s.log, "cannot open a session", "error", err)
 		}
 		s.cfg.lines.Debug(s.log, "session stream broken", "error", err, "pause", pause)
 		select {

@@ -80,7 +80,7 @@ func (s *socketStream) Recv() (*raftlockv1.SessionResponse, error) {
 	if told := FromStatus(err); errors.Is(told, ErrRateLimited) {
 		err = told
 	}
-	return resp, err
+	return resp, withSocketHint(err)
 }
 
 func (s *socketStream) Close() error {

@@ -298,6 +298,10 @@ func (a *admin) explain(err error) error {
 		switch status.Code(err) {
 		case codes.FailedPrecondition:
 			return &exitError{code: code, err: err} // the agent's message already includes advice
+		case codes.Unimplemented:
+			if strings.Contains(err.Error(), "unknown service") {
+				next = a.socket + " is not the admin socket: pass the agent's --admin-socket"
+			}
 		case codes.Unavailable:
 			if denied := a.denied(); denied != nil { // gRPC keeps only the text of a dial error
 				return &exitError{code: exitcode.Denied, err: fmt.Errorf("%w; run it as root (sudo)", denied)}

@@ -71,6 +71,12 @@ func (g *global) explain(err error) error {
 	if err == nil || errors.As(err, &exit) {
 		return err
 	}
+	if errortext.IsAdminSocket(err) {
+		if errors.Is(err, raftlock.ErrUnsupported) {
+			return g.adminSocketError(exitcode.NotAcquired)
+		}
+		return g.adminSocketError(exitcode.NoAgent)
+	}
 	for _, o := range adviceTable {
 		if errors.Is(err, o.err) {
 			return &exitError{code: o.code, err: withAdvice(err, o.next)}
@@ -86,6 +92,10 @@ func (g *global) explain(err error) error {
 	}
 	next := console.NoAgentHint(g.socket) + socketHint(g.socket, err.Error())
 	return &exitError{code: exitcode.NoAgent, err: fmt.Errorf("%w; %s", err, next)}
+}
+
+func (g *global) adminSocketError(code int) error {
+	return exit(code, fmt.Errorf("%s: %s", g.socket, errortext.AdminSocket))
 }
 
 func isWriteError(err error) bool {

@@ -17,6 +17,7 @@ import (
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/errortext"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -90,6 +91,8 @@ func (g *global) askHistory(ctx context.Context, c *raftlock.Client, prefix stri
 			slow = fmt.Errorf("%w; the history needs a leader: check raftlock status", why)
 		}
 		return h, exit(exitcode.NotAcquired, slow)
+	case errortext.IsAdminSocket(err):
+		return h, g.adminSocketError(exitcode.NotAcquired)
 	case status.Code(err) == codes.Unimplemented && !errors.Is(told, raftlock.ErrUnsupported):
 		return h, errAgentHasNoHistory // it has no watches either
 	}

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/tests/fakeagent"
 	"github.com/raftlock/raftlock/tests/needs"
@@ -259,6 +261,47 @@ func TestRunGivesUpOnASocketThatNobodyServes(t *testing.T) {
 		p.exits(69)
 		p.says("no agent answers on " + socket)
 	}
+}
+
+// serveNothing returns the socket of a gRPC server without RaftLock's services.
+func serveNothing(t *testing.T, opts ...grpc.ServerOption) string {
+	t.Helper()
+	socket := t.TempDir() + "/s"
+	listener, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := grpc.NewServer(opts...)
+	go func() { _ = server.Serve(listener) }()
+	t.Cleanup(server.Stop)
+	return socket
+}
+
+func TestTheWrongSocketIsNamed(t *testing.T) {
+	t.Parallel()
+	socket := serveNothing(t)
+	for command, code := range map[string]int{
+		"status": 2, "get a": 69, "ls": 69, "acquire a --owner o --wait 1m": 69, "release a --owner o": 69,
+		"acquire a --owner o --shared": 75, "watch": 75, "history": 75, "run --try --timeout 2s a -- true": 75,
+	} {
+		p := start(t, socket, strings.Fields(command)...)
+		p.exits(code)
+		p.says(socket + ": this is the admin socket")
+	}
+	p := start(t, socket, "admin", "voters", "3", "--admin-socket", socket)
+	p.exits(75)
+	p.says(socket + " is not the admin socket")
+}
+
+func TestRunShowsAnUnknownError(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	socket := serveNothing(t, grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return errors.New("out of order") }))
+	p := start(t, socket, "run", "a", "--", "true")
+	p.stderr.await(patience)
+	p.signal(syscall.SIGTERM)
+	p.exits(143)
+	p.says("out of order")
 }
 
 func TestAdminCommandsAreKeptOut(t *testing.T) {

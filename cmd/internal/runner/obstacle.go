@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/cmd/internal/console"
+	"github.com/raftlock/raftlock/internal/errortext"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -130,7 +131,9 @@ func (w Waiting) obstacle(ctx context.Context) string {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nobody
-	case errors.Is(err, raftlock.ErrRateLimited):
+	case errortext.IsAdminSocket(err):
+		return w.Socket() + ": " + errortext.AdminSocket
+	case errors.Is(err, raftlock.ErrRateLimited), errors.Is(err, raftlock.ErrUnnamed):
 		return err.Error()
 	case err != nil:
 		return ""
@@ -182,6 +185,10 @@ func (r *run) overdue(err error) error {
 		return fmt.Errorf("%s, so the command was not started: %w", text, err)
 	case errors.Is(err, raftlock.ErrHeld) && (looking != nil || !info.Held): // only the first try saw the lock held
 		return heldError(fmt.Sprintf("still held after %v; the command was not started", r.cfg.Wait))
+	case errortext.IsAdminSocket(err), errortext.IsAdminSocket(looking):
+		return fmt.Errorf("%s: %s: %s; the command was not started", text, r.cfg.socket(), errortext.AdminSocket)
+	case errors.Is(looking, raftlock.ErrUnnamed):
+		return fmt.Errorf("%s: %w%s", text, looking, next)
 	case looking != nil && errors.Is(looking, context.DeadlineExceeded):
 		return fmt.Errorf("%s: no agent answers on %s%s", text, r.cfg.socket(), next)
 	case looking == nil && !r.cfg.Try && console.KeptText(info) != "":

@@ -24,6 +24,9 @@ from raftlock._errors import (
 from raftlock._rpc import DEADLINE_EXCEEDED, UNAVAILABLE, UNIMPLEMENTED, RpcError
 
 _DOMAIN = "raftlock"
+_ADMIN_SOCKET = (
+    "this is the admin socket, or another program's: locks need the agent's --socket, usually raftlock.sock"
+)
 
 
 def _error_info(err: RpcError) -> Any:
@@ -45,6 +48,11 @@ def why_unreachable(err: RpcError) -> str:
     if err.status == UNAVAILABLE and _error_info(err) is None:
         return err.text or "unavailable"
     return ""
+
+
+def wrong_socket(err: RpcError) -> str | None:
+    """Explain the error of a gRPC server without the lock service. Return None for any other error."""
+    return f"{err.text} ({_ADMIN_SOCKET})" if "unknown service raftlock.v1.RaftLock" in err.text else None
 
 
 def socket_denied(err: PermissionError, where: str) -> DeniedError:
@@ -72,5 +80,5 @@ def call_error(err: RpcError, doing: str, path: str, obstacle: str) -> RaftLockE
     if err.status == DEADLINE_EXCEEDED:
         return WaitTimeout(f"{doing}: no answer from the agent at {path}")
     if err.status == UNIMPLEMENTED:
-        return UnsupportedError(f"{doing}: {OLD_AGENT}")
+        return UnsupportedError(f"{doing}: {wrong_socket(err) or OLD_AGENT}")
     return UnnamedError(f"{doing}: gRPC status {err.status}: {err.text}", applied="unknown")

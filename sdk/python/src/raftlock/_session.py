@@ -38,7 +38,7 @@ from raftlock._mutex import new_mutex, non_reentrant
 from raftlock._process import process_key, this_process
 from raftlock._proto import session_pb2 as pb
 from raftlock._rpc import Rpc, RpcError
-from raftlock._rpc_errors import socket_denied
+from raftlock._rpc_errors import socket_denied, wrong_socket
 from raftlock._wake import Wake
 
 # After how many seconds of an outage there is a warning about each lock that is waited for.
@@ -288,7 +288,9 @@ class Session:
             if not self.core.opened.is_set():
                 with self.mutex:
                     self.core.finish(socket_denied(err, self._where))
-        except (StreamOver, RpcError, RaftLockError) as err:
+        except RpcError as err:
+            why = wrong_socket(err) or str(err)
+        except (StreamOver, RaftLockError) as err:
             why = str(err)
         except OSError as err:
             why = err.strerror or str(err)
