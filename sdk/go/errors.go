@@ -129,6 +129,9 @@ type Error struct {
 	Reason  raftlockv1.Reason
 	Detail  string
 	Applied Applied
+	// Queued is true if the context of a lock call ended after its request had reached the lock's queue:
+	// the lock was busy, even if the agent went away later. Otherwise such a call had no answer.
+	Queued bool
 
 	cause error
 	lock  string // if not empty, the message begins with this lock name
@@ -297,6 +300,11 @@ func sessionEndedError(cause error) *Error {
 	}
 	return &Error{Reason: raftlockv1.Reason_REASON_SESSION_ENDED, Applied: AppliedNo, cause: cause}
 }
+
+// endedInQueueError marks the error of a request that the cluster ended after it had reached the queue.
+type endedInQueueError struct{ error }
+
+func (e endedInQueueError) Unwrap() error { return e.error }
 
 // errorThatAlsoMatches has the message of the embedded error, but errors.Is and errors.As match the
 // error in the field also as well.

@@ -41,6 +41,7 @@ type Lock struct {
 	unsent        *unsent       // not nil while the acquire is in the backlog, and has no sequence number
 	inHolds       *list.Element // its place in Session.held, while it is there
 	behind        string        // the holder when the wait began, if the agent has named it
+	position      uint64        // its place in the queue when the wait began; 0 if it has not queued
 	token         uint64
 	deadline      time.Duration     // read it with holderDeadline, which adds later renewals
 	granted       time.Duration     // when this process got the grant, or last extended it
@@ -69,6 +70,7 @@ type Lock struct {
 // reported that it cannot reach enough voters or a leader. AppliedNo in the error means that the
 // request never left this process. The deadline of ctx also limits the round trip to the cluster,
 // so a very short one fails even if the lock is free. To avoid waiting for a holder, use TryLock.
+// [Error.Queued] tells a busy lock from an agent or a cluster that did not answer.
 //
 // Other errors: ErrInvalid, ErrDenied, ErrLimit, ErrQueueFull, ErrSessionEnded, and
 // ErrLost if the grant came too late to be used (safe to repeat).
@@ -188,6 +190,9 @@ func (s *Session) finishAcquire(ctx context.Context, l *Lock, part bool) error {
 		l.returned = !part
 		return nil
 	case lockEnded:
+		if l.position > 0 {
+			return endedInQueueError{l.err}
+		}
 		return l.err
 	}
 	if l.state == lockRequested {
@@ -205,6 +210,7 @@ func (s *Session) finishAcquire(ctx context.Context, l *Lock, part bool) error {
 		// cannot reach a leader now.
 		err = cancelledError(raftlockv1.Reason_REASON_OK, AppliedUnknown,
 			fmt.Errorf("%s: %w", s.holderOf(l), s.withConnectionErrorLocked(ctx.Err())))
+		err.Queued = true
 	case !r.sent:
 		err.Applied = AppliedNo
 	}
@@ -228,10 +234,14 @@ func (s *Session) holderOf(l *Lock) string {
 	if s.heldLock(l.name) != nil {
 		return "this session holds it itself, in this goroutine or another one (nested calls need LockAgain)"
 	}
+	text := "somebody else holds it"
 	if l.behind != "" { // asking for the present holder would delay the call beyond its deadline
-		return fmt.Sprintf("somebody else holds it (%s, when the wait began)", l.behind)
+		text += fmt.Sprintf(" (%s, when the wait began)", l.behind)
 	}
-	return "somebody else holds it"
+	if l.position > 1 {
+		text += fmt.Sprintf(", and the wait began with %d ahead in the queue", l.position-1)
+	}
+	return text
 }
 
 // checkOpen returns why the session takes no new requests, or nil if it does.

@@ -110,6 +110,7 @@ func (c *Client) tracer() trace.Tracer {
 // inOwnSession makes a lock call in the client's session, and repeats it whenever that session ends.
 func inOwnSession[T any](ctx context.Context, c *Client, t *callTrace, kind callKind, names []string, opts []LockOption, call func(*Session) (T, error)) (T, error) {
 	var taken T
+	timedOutInQueue := false
 	for repeated := false; ; repeated = true {
 		s, err := c.openOwnSession(ctx, t, names, opts)
 		ended := errors.Is(err, ErrNotFound) // it expired while it was opened
@@ -121,11 +122,17 @@ func inOwnSession[T any](ctx context.Context, c *Client, t *callTrace, kind call
 		// A try reports a late grant: if it were repeated, the minimum time of that grant could refuse it.
 		late := kind == waitingCall && waitExpired(err)
 		if !ended && !crowded && !late && !errors.Is(err, ErrSessionEnded) && !errors.Is(err, ErrExpired) {
+			if e, ok := errors.AsType[*Error](err); ok && timedOutInQueue && errors.Is(e, ctx.Err()) {
+				e.Queued = true
+			}
 			return taken, err
 		}
 		select {
 		case <-time.After(reopenPause):
 		case <-ctx.Done(): // the next round returns the error
+			if _, queued := errors.AsType[endedInQueueError](err); queued {
+				timedOutInQueue = true
+			}
 		}
 	}
 }

@@ -125,7 +125,7 @@ func (s *Session) updateLock(st *raftlockv1.Standing, now time.Duration) {
 	}
 	switch st.GetState() {
 	case raftlockv1.Standing_STATE_WAITING:
-		s.nowWaiting(l)
+		s.nowWaiting(l, st.GetPosition())
 	case raftlockv1.Standing_STATE_HELD:
 		s.nowHeld(l, st, now)
 	case raftlockv1.Standing_STATE_GONE:
@@ -142,11 +142,11 @@ func (s *Session) giveBackStray(st *raftlockv1.Standing) {
 	}
 }
 
-func (s *Session) nowWaiting(l *Lock) {
+func (s *Session) nowWaiting(l *Lock, position uint64) {
 	if l.state != lockRequested {
 		return
 	}
-	l.state = lockWaiting
+	l.state, l.position = lockWaiting, max(position, 1)
 	l.times.enterQueue(s)
 	if r := s.unanswered[l.seq]; r != nil {
 		s.answered(r, nil)

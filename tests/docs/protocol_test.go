@@ -55,8 +55,8 @@ func TestProtocolConversation(t *testing.T) {
 	_ = screen.SetReadDeadline(time.Now().Add(time.Minute))
 	lines := bufio.NewReader(screen)
 
-	// The deadline and the session differ, and the page's tokens stand for the real ones.
-	until, token := regexp.MustCompile(`"until":\d+|"session":"[0-9a-f]{32}"`), regexp.MustCompile(`"token":\d+`)
+	// The deadline, the session and the holder differ, and the page's tokens stand for the real ones.
+	until, token := regexp.MustCompile(`"until":\d+|"session":"[0-9a-f]{32}"|uid:\d+@[^"]+" with token \d+`), regexp.MustCompile(`"token":\d+`)
 	var tokens []string
 	for line := range strings.Lines(protocolBlock(t, "text")) {
 		if text, ok := strings.CutPrefix(line, "> "); ok {

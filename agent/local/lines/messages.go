@@ -95,6 +95,7 @@ type reply struct {
 	Token    uint64  `json:"token,omitempty"`
 	Permit   *uint32 `json:"permit,omitempty"`
 	Position uint64  `json:"position,omitempty"`
+	Holder   string  `json:"holder,omitempty"`
 	Until    *int64  `json:"until,omitempty"`
 	By       string  `json:"by,omitempty"`
 	Why      string  `json:"why,omitempty"`

@@ -128,7 +128,7 @@ func (c *conn) update(st *api.Standing, detail string) {
 		c.gone(st.Seq, st.Reason, detail)
 	case st.State == api.Standing_STATE_WAITING:
 		if l.hold == nil && !l.unlocked { // a stale reconcile answer can arrive after the grant
-			c.say(reply{Op: "waiting", ID: st.Seq, Position: st.Position})
+			c.say(reply{Op: "waiting", ID: st.Seq, Position: st.Position, Holder: detail})
 		}
 	case !st.Revoked:
 		l.hold = st

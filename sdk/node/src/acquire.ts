@@ -1,3 +1,4 @@
+import { monotonic } from './clock.js';
 import { Lock } from './lock.js';
 import type { LockOptions } from './options.js';
 import { OwnHolds } from './own-holds.js';
@@ -29,9 +30,11 @@ export async function acquire(session: Session, name: string, options: LockOptio
 
   const giveUp = (reason: string, what: string) => request.token || session.release(request, reason, what);
   const timeOut = () => {
-    const cause = session.trouble || (own.inTheWay(options.permits) ? 'this process holds it' : '');
+    const busy = !session.trouble && own.inTheWay(options.permits) ? 'this process holds it' : whyQueued(request);
+    const cause = [session.trouble, busy].filter(Boolean).join('; ');
     giveUp('TIMEOUT', `not granted in ${timeoutMs} ms${cause && `: ${cause}`}`);
   };
+  if (timeoutMs) request.timeoutAt = monotonic() + timeoutMs;
   const timeout = timeoutMs ? setTimeout(timeOut, timeoutMs) : undefined;
   // This timer also keeps the process alive.
   const watch = setInterval(explainWait(session, name, own, options.permits), LOOK_MS);
@@ -52,6 +55,12 @@ export async function acquire(session: Session, name: string, options: LockOptio
   const isFault = gaveUp ? session.trouble !== '' : reason !== 'HELD';
   span.end(() => ({ session: session.id, outcome: gaveUp ? 'cancelled' : 'refused' }), request.error, isFault);
   throw signal?.aborted ? signal.reason : request.error;
+}
+
+function whyQueued({ queued }: Request): string {
+  if (!queued) return '';
+  const ahead = queued.position > 1 ? `, with ${queued.position - 1} ahead in the queue` : '';
+  return `it was held by ${queued.holder || 'somebody'} when the wait began${ahead}`;
 }
 
 // A wrong trace context often comes from a request's header, so it must not fail the call.

@@ -1,6 +1,8 @@
 /** A refused request or a lost lock. */
 export class RaftLockError extends Error {
   override readonly name = 'RaftLockError';
+  /** For a TIMEOUT: the request had reached the lock's queue, so the lock was busy. Otherwise it had no answer. */
+  queued = false;
 
   /** @param reason LOST, RELEASED, TIMEOUT, CLOSED, or the agent's reason, such as DENIED. */
   constructor(

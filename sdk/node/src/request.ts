@@ -1,3 +1,4 @@
+import { monotonic } from './clock.js';
 import { CallSite, type RaftLockError } from './error.js';
 import type { TraceContext } from './trace.js';
 
@@ -7,6 +8,10 @@ export class Request {
   /** 0 until the application has the lock (duty 7). */
   token = 0;
   permit = 0;
+  /** What the agent said when the request reached the lock's queue. Agents before 0.9.0 name no holder. */
+  queued?: { position: number; holder?: string };
+  /** The monotonic time at which the wait times out. */
+  timeoutAt = Infinity;
   /** The end of the maximum time. */
   limit = Infinity;
   /** After a revocation, no renewal counts beyond this time (duty 5). */
@@ -43,10 +48,16 @@ export class Request {
     return this.name ? `lock "${this.name}"${token}: ${what}` : what;
   }
 
+  /** Forgets the place in the queue before the request is repeated, unless the wait's time ran out there. */
+  leaveQueue(): void {
+    if (monotonic() < this.timeoutAt) this.queued = undefined;
+  }
+
   end(reason: string, what: string): void {
     if (this.error) return;
     if (reason === 'RELEASED') this.#site.forget(); // to format a stack takes longer than all else in an unlock
     this.error = this.#failure(reason, what);
+    this.error.queued = reason === 'TIMEOUT' && this.queued !== undefined;
     this.#site.forget();
     this.markDecided();
     abortSoon(this.over, this.error);

@@ -23,6 +23,7 @@ type Message =
   | { op: 'welcome'; session?: string }
   | { op: 'valid'; until: number }
   | { op: 'reach' | 'bye'; reason: string; message?: string }
+  | { op: 'waiting'; id: number; position: number; holder?: string }
   | { op: 'held'; id: number; token: number; permit?: number }
   | { op: 'asked' | 'revoked'; id: number; by?: string; why?: string }
   | { op: 'gone'; id: number; reason: string; message?: string };
@@ -280,7 +281,9 @@ export class Session {
 
   // A request without a token may be asked again, so news of a grant that it has refused must not stick.
   #update(request: Request, message: Message): void {
-    if (message.op === 'held' && !request.unlockSent && !request.token) {
+    if (message.op === 'waiting') {
+      request.queued ??= message;
+    } else if (message.op === 'held' && !request.unlockSent && !request.token) {
       this.#grant(request, message.token, message.permit ?? 0);
     } else if (message.op === 'asked' && request.token) {
       const why = message.why ? `: ${message.why}` : '';
@@ -313,6 +316,7 @@ export class Session {
   // Duty 8.
   #retryOrFail(request: Request, retry: boolean, reason: string, what: string): void {
     if (retry && !request.token && !request.error) {
+      request.leaveQueue();
       this.ask(request);
       return;
     }
@@ -356,7 +360,7 @@ function parse(line: string): Message {
   try {
     return { ...JSON.parse(line) };
   } catch {
-    const message = `the server on the socket is not a RaftLock agent of 0.3.0 or later: it said ${line.trim()}`;
+    const message = `the server on the socket is not a RaftLock agent of 0.3.0 or later: it said ${line.trim()}. Is this the admin socket?`;
     return { op: 'bye', reason: 'UNSUPPORTED', message };
   }
 }

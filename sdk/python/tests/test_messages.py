@@ -4,6 +4,7 @@ import asyncio
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from conftest import eventually
 from fake import SECOND, pb, story
 
 import raftlock
@@ -40,6 +41,19 @@ def test_a_timeout_says_that_another_task_holds_the_lock(agent):
                 await asyncio.create_task(aio.lock("said/task", timeout=0, reentrant=True))
 
     asyncio.run(main())
+
+
+@pytest.mark.usefixtures("patient")
+@pytest.mark.parametrize("terms", [{"shared": True}, {"permits": 2}])
+def test_a_timeout_blames_a_waiting_writer(client, terms):
+    name = f"said/writer/{next(iter(terms))}"
+    with ThreadPoolExecutor(1) as pool, client.lock(name, timeout=30, **terms):
+        pool.submit(lambda: client.lock(name, timeout=60).release())
+        eventually(lambda: client.get(name).waiters)
+        with pytest.raises(raftlock.WaitTimeout, match="a waiter that cannot share it is first in the queue"):
+            client.lock(name, timeout=0, **terms)
+        with pytest.raises(raftlock.WaitTimeout, match="is held by this client"):
+            client.lock(name, timeout=0, permits=1)
 
 
 @pytest.mark.parametrize("end", ["deadline", "gone", "release"])

@@ -33,7 +33,7 @@ from raftlock._mutex import new_mutex, non_reentrant
 from raftlock._process import this_process
 from raftlock._proto import read_pb2
 from raftlock._proto import session_pb2 as pb
-from raftlock._reads import lock_info
+from raftlock._reads import LockInfo, lock_info
 from raftlock._requeue import Requeue
 from raftlock._rpc import Rpc, RpcError, call_once
 from raftlock._session import Session, can_wait
@@ -75,6 +75,15 @@ def _start_closing(sessions: list[Session]) -> None:
     for session in sessions:
         session.abandoned = True
         session.start_close()
+
+
+def _has_room(lock: LockInfo, terms: pb.Terms | None) -> bool:
+    """Whether the lock's holders would let in a request with these terms."""
+    if terms is None or lock.holder is None:
+        return False
+    if terms.mode == pb.MODE_SHARED:
+        return lock.shared
+    return lock.holder.permit is not None and terms.permits > max(1, lock.holders)
 
 
 def _own_holder(session: Session, wanted: Lock) -> str:
@@ -218,8 +227,8 @@ class Client(Calls):
         RuntimeError, because waiting for the interrupted call would never end.
 
         Raises WaitTimeout, NoLeaderError or NoQuorumError if the time is up (all three are
-        TimeoutErrors, and name the cause), LostError if the grant was lost
-        before it could be used, and also InvalidError, DeniedError, LimitError, QueueFullError,
+        TimeoutErrors, and name the cause; `queued` is True if the lock was busy), LostError if the grant was
+        lost before it could be used, and also InvalidError, DeniedError, LimitError, QueueFullError,
         RateLimitedError, SessionEndedError, ForkedError, ClockError, ClosedError. With
         shared, permits or hold_at_least, it raises UnsupportedError as long as the agent, or a
         voter of the cluster, runs a release that does not know them.
@@ -449,11 +458,14 @@ class Client(Calls):
             text = call_once(socket_path(self._socket), "Get", request, ONE_TRY, current_metadata())
             found = lock_info(read_pb2.GetResponse.FromString(text).lock)
         except (OSError, RpcError, DecodeError):
-            return "by somebody else"
+            behind = lock._hold.behind
+            return "by somebody else" + (f" ({behind}, when the wait began)" if behind else "")
         if found.holder is None:
             return "by somebody who has released it since"
         if found.kept:
             return f"by {found.holder.owner}, for the rest of its minimum time ({found.kept:.0f} s at most)"
+        if found.waiters and _has_room(found, lock._hold.terms):
+            return "with room for this call, but a waiter that cannot share it is first in the queue"
         others = f", and by {found.holders - 1} more" if found.holders > 1 else ""
         for session in tuple(self._sessions.sessions):
             if session.core.id.hex() == found.holder.session:

@@ -21,11 +21,14 @@ class RaftLockError(Exception):
     `applied` is "no" if the request had no effect and will have none. It is "unknown" if
     the request may have had its effect, or may still have it: for example an acquire that
     is being undone, or a release that is still being repeated.
+
+    `queued` is True if a lock call timed out after its request had reached the lock's queue: the lock
+    was busy, even if the agent went away later. Any other timeout had no answer.
     """
 
     reason: str = ""
     text: str = "failed"
-    queued = False  # the acquire waited in the queue, because somebody else held the lock
+    queued = False
     undone = False  # the SDK rolls the acquire back itself; the caller need not clean up
 
     def __init__(self, detail: str = "", *, applied: str = "no", reason: str | None = None) -> None:
@@ -153,6 +156,7 @@ class WaitTimeout(CancelledError, TimeoutError):
     """The call's timeout passed before the answer came.
 
     In the background, a timed-out acquire is cancelled, while a release or a TTL change continues.
+    `queued` tells a busy lock from a missing agent.
     """
 
     text = "timed out"

@@ -101,7 +101,7 @@ class Locking:
             )
         make_message = functools.partial(_acquire_message, hold.name, try_, priority, metadata, terms, trace)
         hold.has_minimum_time = terms is not None and terms.least_nanos > 0
-        hold.at_most = at_most
+        hold.at_most, hold.terms = at_most, terms
         if self._stream.phase is Phase.READY and self._stream.reach in CLUSTER_UNAVAILABLE:
             hold.tried.set()
         if has_room:
@@ -320,6 +320,8 @@ class Locking:
         standing = answer.standing
         has_state = standing.seq == request.seq and standing.state != pb.Standing.STATE_UNSPECIFIED
         if has_state and answer.reason == pb.REASON_OK:
+            if request.hold is not None:
+                request.hold.behind = answer.detail
             self._holds.update(standing, now)
             return
         hold = request.hold

@@ -47,6 +47,8 @@ class Hold:
         self.seq = 0  # the sequence number of the acquire; 0 until it is requested
         self.token = 0
         self.was_queued = False  # it has waited for another holder
+        self.behind = ""  # the holder when the wait began, if the agent has named it
+        self.terms: pb.Terms | None = None  # as requested
         self.progress: Progress | None = None  # None unless the call is traced
         self.own_deadline = 0  # the holder deadline without renewals and stop_at, in nanoseconds
         self.renewals: Renewals | None = None  # None while renewals do not extend this hold

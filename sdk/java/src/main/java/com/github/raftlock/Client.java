@@ -206,7 +206,11 @@ public final class Client implements AutoCloseable {
       span.set("try", once);
       span.set("outcome", "cancelled");
       do {
+        Request earlier = lock;
         lock = new Request(session, name, options, once);
+        if (earlier != null && hasTimedOut(began, options.timeoutMs)) {
+          lock.whyQueued = earlier.whyQueued; // the time ran out in the earlier request
+        }
         lock.fields.putAll(span.context);
         session.ask(lock);
         await(lock, began, options.timeoutMs);
@@ -231,6 +235,10 @@ public final class Client implements AutoCloseable {
     }
   }
 
+  private static boolean hasTimedOut(long began, long timeoutMs) {
+    return timeoutMs > 0 && NANOSECONDS.toMillis(System.nanoTime() - began) >= timeoutMs;
+  }
+
   // Returns when the request is granted or has ended.
   private void await(Request lock, long began, long timeoutMs) throws InterruptedException {
     boolean lookedAtQueue = false;
@@ -238,7 +246,7 @@ public final class Client implements AutoCloseable {
     boolean warned = false;
     try {
       while (!session.claim(lock)) {
-        if (lock.queued && !lookedAtQueue) {
+        if (lock.whyQueued != null && !lookedAtQueue) {
           lookedAtQueue = true;
           if (lock.waitsForItself()) {
             String text =

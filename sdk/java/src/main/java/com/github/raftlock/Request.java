@@ -44,7 +44,7 @@ final class Request {
   ManagedWork work; // null unless the client runs work under this hold
   volatile WeakReference<Lock> handle; // null if the application may drop it
   volatile boolean needsTaker; // only the thread that took it can unlock it
-  volatile boolean queued;
+  volatile String whyQueued; // null until the request has reached the lock's queue
   volatile boolean isRevoked;
   volatile String endReason; // null until the wait or the hold is over
   private String endMessage;
@@ -68,8 +68,11 @@ final class Request {
     return token == 0 ? subject : subject + " with token " + token;
   }
 
-  void queued() {
-    queued = true;
+  void queued(String holder, long position) {
+    if (whyQueued == null && endReason == null) {
+      String ahead = position > 1 ? ", with " + (position - 1) + " ahead in the queue" : "";
+      whyQueued = "it was held by " + holder + " when the wait began" + ahead;
+    }
     news.release();
   }
 
@@ -175,7 +178,8 @@ final class Request {
   }
 
   RaftLockException failure() {
-    return new RaftLockException(endReason, endMessage);
+    boolean queued = whyQueued != null && "TIMEOUT".equals(endReason);
+    return new RaftLockException(endReason, endMessage, queued);
   }
 
   private void warn(String what) {

@@ -34,7 +34,8 @@ final class Session {
 
   static final System.Logger LOG = System.getLogger("com.github.raftlock");
   static final String NOT_AN_AGENT =
-      "the server on the socket is not a RaftLock agent of 0.3.0 or later";
+      "the server on the socket is not a RaftLock agent of 0.3.0 or later."
+          + " Is this the admin socket?";
   static final String CLOSED = "the client was closed";
   static final String REVOKED = "an administrator revoked it";
 
@@ -143,7 +144,11 @@ final class Session {
     Monitor.run(
         this,
         () -> {
-          lock.end(reason, trouble.isEmpty() ? what : what + ": " + trouble);
+          String why = trouble;
+          if (lock.whyQueued != null) {
+            why = why.isEmpty() ? lock.whyQueued : why + "; " + lock.whyQueued;
+          }
+          lock.end(reason, why.isEmpty() ? what : what + ": " + why);
           unsent.remove(lock);
           unlock(lock);
         });
@@ -512,7 +517,7 @@ final class Session {
 
   private void receive(Request lock, Json message, String reason, String what) {
     switch (message.text("op", "")) {
-      case "waiting" -> lock.queued();
+      case "waiting" -> lock.queued(message.text("holder", "somebody"), message.number("position"));
       case "held" -> {
         lock.offered(message.number("token"), (int) message.number("permit"));
         nextScan = Math.min(nextScan, expire(lock, clock.millis()));
