@@ -94,6 +94,55 @@ func TestClientWaitsOnInAnotherSession(t *testing.T) {
 	})
 }
 
+func TestASessionThatExpiresWhileItIsOpenedIsOpenedAgain(t *testing.T) {
+	for reason, want := range map[raftlockv1.Reason]error{
+		raftlockv1.Reason_REASON_SESSION_ENDED: nil,
+		raftlockv1.Reason_REASON_EXPIRED:       nil,
+		raftlockv1.Reason_REASON_DENIED:        ErrDenied,
+		raftlockv1.Reason_REASON_LIMIT:         ErrLimit,
+	} {
+		for _, call := range []string{"Session", "Lock"} {
+			withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
+				next := newFake(t)
+				next.host = a.host
+				a.current.Load().attach = func(answer *raftlockv1.Attached) {
+					answer.Reason = reason
+					a.current.Store(next)
+				}
+				var s *Session
+				var err error
+				if call == "Lock" {
+					_, err = c.Lock(t.Context(), "a")
+				} else if s, err = c.Session(t.Context()); err == nil {
+					err = s.Close(t.Context())
+				}
+				if !errors.Is(err, want) {
+					t.Errorf("%s after %v: %v, want %v", call, reason, err, want)
+				}
+			})
+		}
+	}
+}
+
+// Queued describes the request in which the time ran out.
+func TestQueuedAfterTheEndOfASession(t *testing.T) {
+	for left, want := range map[time.Duration]bool{time.Millisecond: true, time.Second: false} {
+		withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
+			a.current.Load().strangerTakes("a")
+			time.AfterFunc(time.Second, func() {
+				next := a.expire()
+				next.with(func() { next.away = true })
+			})
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second+left)
+			defer cancel()
+			_, err := c.Lock(ctx, "a")
+			if e, ok := errors.AsType[*Error](err); !ok || e.Queued != want || !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("with %v left: %#v, want a timeout with Queued %v", left, e, want)
+			}
+		})
+	}
+}
+
 func TestClientAsksAgainAfterALateGrant(t *testing.T) {
 	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
 		f := a.current.Load()

@@ -150,6 +150,29 @@ func (c *Client) Session(ctx context.Context, opts ...Option) (*Session, error) 
 	if err != nil {
 		return nil, err
 	}
+	for {
+		s, err := openSession(ctx, cfg)
+		if !expiredWhileOpening(err) {
+			return s, err
+		}
+		select {
+		case <-time.After(reopenPause):
+		case <-ctx.Done(): // the next round returns the error
+		}
+	}
+}
+
+// expiredWhileOpening reports whether an outage has outlasted a session between the commit of its Open and
+// the answer.
+func expiredWhileOpening(err error) bool {
+	if refusal, ok := errors.AsType[*errorThatAlsoMatches](err); ok {
+		err = refusal.error // without the ErrSessionEnded that every refused Open matches
+	}
+	return errors.Is(err, ErrSessionEnded) || errors.Is(err, ErrExpired)
+}
+
+// openSession makes one attempt to open a session.
+func openSession(ctx context.Context, cfg config) (*Session, error) {
 	s, err := newSession(cfg)
 	if err != nil {
 		return nil, err

@@ -205,6 +205,15 @@ func TestRunQueuesAgain(t *testing.T) {
 		}
 		p.exits(0)
 	})
+	t.Run("the cluster has forgotten the wait", func(t *testing.T) {
+		a, p := waiter(t)
+		a.RefuseAcquires(raftlockv1.Reason_REASON_NOT_WAITING, "")
+		a.EndSessions()
+		await(t, a, "refuse")
+		a.RefuseAcquires(raftlockv1.Reason_REASON_UNSPECIFIED, "")
+		a.OtherLeaves("a")
+		p.exits(0)
+	})
 	t.Run("refused", func(t *testing.T) {
 		a, p := waiter(t)
 		a.RefuseAcquires(raftlockv1.Reason_REASON_DENIED, "the policy does not allow it")
