@@ -60,8 +60,8 @@ const (
 const (
 	// Released: the application released the lock.
 	Released = "released"
-	// Lost: the holder deadline passed without a renewal, and the agent gave the
-	// lock back.
+	// Lost: the holder deadline passed without a renewal, the maximum time ended, or the
+	// cluster no longer has the hold.
 	Lost = "lost"
 	// Revoked: an administrator took the lock away.
 	Revoked = "revoked"

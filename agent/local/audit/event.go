@@ -38,7 +38,7 @@ const (
 
 // Values of Event.Reason for Lost events. Refused events use the API's reasons.
 const (
-	// Expired: the lock was not renewed in time.
+	// Expired: the lock was not renewed in time, or its maximum time ended.
 	Expired = "EXPIRED"
 	// Exited: the process that held the lock has exited.
 	Exited = "EXITED"

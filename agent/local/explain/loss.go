@@ -14,6 +14,8 @@ const (
 	ProcessExited = "process_exited"
 	// ProcessSilent means that its process sent no heartbeats.
 	ProcessSilent = "process_silent"
+	// MaximumTime means that its client gave it up when its maximum time ended.
+	MaximumTime = "maximum_time"
 	// NotRenewed means that a plain hold was neither renewed nor released through this agent.
 	NotRenewed = "not_renewed"
 	// Unknown means that this agent has seen no cause.

@@ -210,7 +210,7 @@ func (s *session) cancel(target uint64) {
 
 // undo proposes the cancel of an acquire, and retries until it is applied.
 func (s *session) undo(target uint64) {
-	s.meter.ended(s.entries[target], measure.Released, measure.Cancelled)
+	s.meter.ended(s.entries[target], onRelease, measure.Cancelled)
 	s.forgetRequest(target)
 	s.repeatUntilApplied(repeatedKey{kind: repeatCancel, seq: target}, &command.Command{
 		Kind: &command.Command_Cancel{Cancel: &command.Cancel{Target: target}},

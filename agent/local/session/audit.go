@@ -42,25 +42,16 @@ func (s *session) recordTaken(e *entry) {
 }
 
 // recordEnd records that a hold has ended. It logs the token of the original grant, even if a
-// conversion has changed it since. how is the label that measure.Recorder.Released takes.
-func (s *session) recordEnd(e *entry, how string) {
+// conversion has changed it since.
+func (s *session) recordEnd(e *entry, end ending) {
 	if s.host.cfg.Audit == nil {
 		return
 	}
 	x := audit.Event{
-		What: audit.Lost, Lock: e.lock, Token: cmp.Or(e.audited, e.token), Caller: s.holderOf(e), TraceID: audit.TraceOf(e.releasing.Context()),
+		What: audit.Released, Lock: e.lock, Token: cmp.Or(e.audited, e.token), Caller: s.holderOf(e), TraceID: audit.TraceOf(e.releasing.Context()),
 	}
-	switch {
-	case how == measure.Released, how == measure.SessionEnded && s.closed:
-		x.What = audit.Released
-	case how == measure.Revoked:
-		x.Reason = audit.Revoked
-	case s.opener.exited && len(s.joined) == 0:
-		x.Reason = audit.Exited
-	case how == measure.Lost, s.host.cfg.Clock() >= s.lease.deadlineOf(e):
-		x.Reason = audit.Expired
-	default:
-		x.Reason = audit.Unknown
+	if end.isLoss() {
+		x.What, x.Reason = audit.Lost, end.reason
 	}
 	s.host.cfg.Audit(x)
 }

@@ -131,7 +131,7 @@ func (s *session) cancelUnsent(e *entry) bool {
 	if !e.acquire || e.delivery.MaybeApplied() || maybeSentEarlier || len(s.acks.neverSent) >= s.entriesMax() {
 		return false
 	}
-	s.meter.ended(e, measure.Released, measure.Cancelled)
+	s.meter.ended(e, onRelease, measure.Cancelled)
 	s.forgetRequest(e.seq)
 	s.acks.neverSent[e.seq] = struct{}{}
 	s.sendAnswer(s.cancelled(e.seq))

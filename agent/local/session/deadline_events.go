@@ -17,13 +17,14 @@ import (
 func (s *session) holdsLost(lost []*entry) {
 	expired := 0
 	for _, e := range lost {
-		if !e.revoked {
+		givenBack := !e.revoked && !s.endingOf(e, onDeadline).isLoss() // in time, but not applied yet
+		if !e.revoked && !givenBack {
 			expired++
 		}
-		s.meter.ended(e, measure.Lost, measure.Failed)
+		s.meter.ended(e, onDeadline, measure.Failed)
 		s.sendUpdate(&api.Standing{Seq: e.seq, State: api.Standing_STATE_GONE, Lock: e.lock, Token: e.token, Reason: api.Reason_REASON_LOST})
 		s.repeatUntilApplied(repeatedKey{kind: repeatRelease, seq: e.seq, token: e.token}, &command.Command{
-			Kind: &command.Command_Release{Release: &command.Release{Hold: e.seq, Token: e.token, Lost: true}},
+			Kind: &command.Command_Release{Release: &command.Release{Hold: e.seq, Token: e.token, Lost: !givenBack}},
 		})
 	}
 	if expired > 0 {

@@ -37,6 +37,7 @@ func (s *session) processExited(p *process) {
 	if s.host.sessions[s.id] != s || p.exited || s.host.closed {
 		return
 	}
+	s.lease.expire(s.host.readClock()) // a program may exit because it has lost a lock
 	if i := slices.Index(s.joined, p); i >= 0 {
 		s.joined = slices.Delete(s.joined, i, i+1)
 	} else if p != s.opener {
@@ -46,7 +47,6 @@ func (s *session) processExited(p *process) {
 	// leader's quorum check for it would compete with committing the session's end, and delay the
 	// next holder.
 	p.exited = true
-	s.host.readClock()
 	if p == s.opener {
 		s.abandonUnused()
 	}

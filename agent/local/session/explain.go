@@ -3,23 +3,23 @@ package session
 // This file tells package explain what becomes of acquires and holds. The caller holds the Host's mutex.
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/explain"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/key"
-	"github.com/raftlock/raftlock/telemetry/measure"
 )
 
 // pauseMin is how late a Tick must be to show that this agent was paused. With short TTLs, three heartbeats are enough.
 const pauseMin = time.Second
 
-// notes is what a session remembers only for the log.
+// notes is what a session remembers only for its records.
 type notes struct {
 	opening  *explain.Timeline // nil unless the application waits for the session to open
 	silentAt time.Duration     // when a heartbeat last left the session out
+	closedAt time.Duration     // when the application first asked to end the session
+	killed   bool              // it did so for a process that was killed
 	// The newest hold.
 	lastLock  string
 	lastToken uint64
@@ -82,29 +82,19 @@ func (s *session) endTimeline(e *entry, outcome string) {
 
 func (s *session) noteHeld(e *entry) { s.notes.lastLock, s.notes.lastToken = e.lock, e.token }
 
-// explainEnd logs the end of a hold, unless its application has ended it. how is as for recordEnd.
-func (s *session) explainEnd(e *entry, how string) {
-	r, now := s.host.explain, s.host.now
+// explainEnd logs the end of a hold, if it is a loss.
+func (s *session) explainEnd(e *entry, end ending) {
+	if !end.isLoss() {
+		return
+	}
+	var attrs []any
 	switch {
-	case how == measure.Released, how == measure.SessionEnded && s.closed:
-	case how == measure.Revoked && e.by != "":
-		r.Lost(s.subjectOf(e), explain.Revoked, now, "by", e.by, key.Reason, e.why)
-	case how == measure.Revoked:
-		r.Lost(s.subjectOf(e), explain.Revoked, now)
-	case s.opener.exited && len(s.joined) == 0:
-		r.Lost(s.subjectOf(e), explain.ProcessExited, now)
-	default:
-		r.Lost(s.subjectOf(e), s.whyNotRenewed(s.lease.deadlineOf(e)), now, "ttl", s.lease.ttl)
+	case end.cause == explain.Revoked && e.by != "":
+		attrs = []any{"by", e.by, key.Reason, e.why}
+	case end.cause != explain.Revoked && end.cause != explain.ProcessExited:
+		attrs = []any{"ttl", s.lease.ttl}
 	}
-}
-
-// whyNotRenewed returns what went wrong in the lease that ends at deadline.
-func (s *session) whyNotRenewed(deadline time.Duration) string {
-	now, otherwise := s.host.now, explain.Unknown
-	if s.notes.silentAt > deadline-s.lease.ttl || !s.vouched(now) {
-		otherwise = explain.ProcessSilent
-	}
-	return cmp.Or(s.host.explain.OutageBefore(deadline, s.lease.ttl, now), otherwise)
+	s.host.explain.Lost(s.subjectOf(e), end.cause, s.host.now, attrs...)
 }
 
 // explainLostWhileDown logs holds that were lost before the session was resumed, so their locks are not known here.

@@ -81,7 +81,7 @@ func (t meter) finished(e *entry, outcome string) {
 
 // ended records how a hold ended. If the application never saw a grant, it records the acquire's
 // outcome instead.
-func (t meter) ended(e *entry, how, outcome string) {
+func (t meter) ended(e *entry, event endEvent, outcome string) {
 	if e == nil || !e.acquire {
 		return
 	}
@@ -97,14 +97,12 @@ func (t meter) ended(e *entry, how, outcome string) {
 		return
 	}
 	m.ended = true
-	if e.revoked && how == measure.Lost { // a revoked hold ends at its deadline
-		how = measure.Revoked
-	}
-	t.s.explainEnd(e, how)
-	t.s.recordEnd(e, how)
-	t.cfg.Metrics.Released(how)
+	end := t.s.endingOf(e, event)
+	t.s.explainEnd(e, end)
+	t.s.recordEnd(e, end)
+	t.cfg.Metrics.Released(end.how)
 	if m.granted != 0 {
-		t.cfg.Metrics.HeldFor(how, t.s.host.now-m.granted)
+		t.cfg.Metrics.HeldFor(end.how, t.s.host.now-m.granted)
 	}
 }
 
@@ -152,16 +150,16 @@ func (t meter) reportedEnd(e *entry, why api.Reason) {
 	if e.acquire && !e.reported() && !e.measured.out {
 		t.s.host.recordRefusal(e.spans.Context(), t.s.opener.peer, e.lock, why, "")
 	}
-	how := measure.Released
+	event := onRelease
 	switch {
 	case why == api.Reason_REASON_LOST:
-		how = measure.Lost
+		event = onMissing
 	case why == api.Reason_REASON_REVOKED || e.revoked && why != api.Reason_REASON_RELEASED:
-		how = measure.Revoked
+		event = onRevocation
 	case why == api.Reason_REASON_SESSION_ENDED, why == api.Reason_REASON_EXPIRED:
-		how = measure.SessionEnded
+		event = onSessionEnd
 	}
-	t.ended(e, how, translate.Outcome(why))
+	t.ended(e, event, translate.Outcome(why))
 }
 
 // measureDropped records the end of all holds and waits of a dropped session. It records nothing if
@@ -171,7 +169,7 @@ func (s *session) measureDropped(why api.Reason) {
 		return
 	}
 	for _, e := range s.entries {
-		s.meter.ended(e, measure.SessionEnded, measure.Ended)
+		s.meter.ended(e, onSessionEnd, measure.Ended)
 	}
 }
 

@@ -71,7 +71,7 @@ func (s *session) sync() {
 // omitted hold as released, and keep the unused lock for its minimum hold time.
 func (s *session) beliefs(cancels []repeatedKey) (named []*command.Belief) {
 	for seq, e := range s.entries {
-		if !e.lost || e.usedMustBeKept() {
+		if !e.lost || e.usedMustBeKept() || s.retriesRelease(e) {
 			named = append(named, &command.Belief{Seq: seq, Token: e.token})
 		}
 	}
@@ -141,6 +141,7 @@ func (s *session) reconcileAnswered(p pending, f *linkpb.Proposed, now time.Dura
 		s.forgetSession(translate.Reason(r.Code))
 		return
 	}
+	s.noteAppliedReleases(r)
 	for _, st := range r.Standings {
 		s.updateNamed(st, x.out, now)
 	}
@@ -267,6 +268,7 @@ func (s *session) takeList(q *api.Reconcile) bool {
 			delete(s.unreported, b.Seq)
 			e.claim.Held()
 			s.noteHeld(e)
+			e.noteClientEnd(b.Ended)
 			e.spans.End(tracing.OutcomeHeld, "", b.Token)
 		}
 		s.noteSequence(b.Seq)
@@ -278,7 +280,7 @@ func (s *session) takeList(q *api.Reconcile) bool {
 		if e.unusedMayBeKept() && len(s.repeated) < s.entriesMax() {
 			s.abandon(seq)
 		} else {
-			s.meter.ended(e, measure.Released, measure.Cancelled)
+			s.meter.ended(e, onRelease, measure.Cancelled)
 			s.forgetRequest(seq)
 		}
 	}

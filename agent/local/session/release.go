@@ -9,6 +9,7 @@ import (
 
 // release handles the application's release of a hold.
 func (s *session) release(q *api.Release, t *api.Trace) {
+	s.noteRelease(q)
 	c := &command.Command{Seq: q.Seq, Kind: &command.Command_Release{Release: &command.Release{
 		Hold: q.Hold, Token: q.Token, Lost: q.Lost,
 	}}}
@@ -23,6 +24,26 @@ func (s *session) release(q *api.Release, t *api.Trace) {
 	s.addRequest(e, t)
 }
 
+// noteRelease notes why the application gives a hold back, and records it at once if it is lost.
+func (s *session) noteRelease(q *api.Release) {
+	held := s.entries[q.Hold]
+	switch {
+	case held == nil || !held.isNamedBy(q.Token):
+	case q.Lost:
+		held.noteClientEnd(q.Cause)
+		s.meter.ended(held, onGiveUp, measure.Failed)
+	default:
+		held.noteClientEnd(api.HoldEnd_HOLD_END_RELEASED)
+	}
+}
+
+// retriesRelease reports whether this agent retries a release of e that came in time. A reconcile names such a
+// hold and leaves it to that release, because the history shows an omitted hold as lost.
+func (s *session) retriesRelease(e *entry) bool {
+	r := s.repeated[repeatedKey{kind: repeatRelease, seq: e.seq, token: e.token}].GetRelease()
+	return r != nil && !r.Lost
+}
+
 // releaseWithoutSequence retries a release until it is applied. The SDKs release lost holds this
 // way, and package lines releases all holds this way.
 func (s *session) releaseWithoutSequence(c *command.Command, t *api.Trace) {
@@ -30,9 +51,7 @@ func (s *session) releaseWithoutSequence(c *command.Command, t *api.Trace) {
 	k := repeatedKey{kind: repeatRelease, seq: q.Hold, token: q.Token}
 	room := len(s.repeated) < s.entriesMax()
 	if held := s.entries[q.Hold]; held != nil && held.isNamedBy(q.Token) {
-		if q.Lost {
-			s.meter.ended(held, measure.Lost, measure.Failed)
-		} else if !held.lost && room {
+		if !q.Lost && !held.lost && room {
 			s.beginRelease(k, held, &entry{cmd: c, lock: held.lock}, t)
 			if held.revoked {
 				// Propose a cancel instead, because the state machine would record the release of a
@@ -56,7 +75,7 @@ func (s *session) beginRelease(k repeatedKey, held, e *entry, t *api.Trace) {
 	}
 	s.releases[k] = e
 	held.releasing = e.spans
-	s.meter.ended(held, measure.Released, measure.Cancelled)
+	s.meter.ended(held, onRelease, measure.Cancelled)
 	s.logHold(held, e.spans, "released")
 }
 

@@ -155,7 +155,7 @@ func (s *session) requestAnswered(e *entry, r *command.Result, now time.Duration
 	if c := e.cmd.GetRelease(); c != nil {
 		if held := s.entries[c.Hold]; held != nil && held.isNamedBy(c.Token) {
 			held.releasing = e.spans
-			s.meter.ended(held, measure.Released, measure.Cancelled)
+			s.meter.ended(held, onRelease, measure.Cancelled)
 			s.logHold(held, e.spans, "released")
 			s.remove(c.Hold, tracing.OutcomeGone, api.Reason_REASON_RELEASED)
 		}

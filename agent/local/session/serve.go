@@ -158,6 +158,9 @@ func (s *session) handleOpener(p *process, str *stream, r *api.SessionRequest) b
 			return false
 		}
 	case *api.SessionRequest_End:
+		if !s.closed {
+			s.notes.closedAt, s.notes.killed = now, q.End.GetKilled()
+		}
 		s.closed = true
 		s.abandonUnused()
 		s.repeatUntilApplied(repeatedKey{kind: repeatEnd}, &command.Command{

@@ -1,0 +1,115 @@
+package session
+
+// This file decides how a hold has ended. The log, the audit log and the metrics only translate the
+// result, and no lock's state depends on it. The caller holds the Host's mutex.
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/local/audit"
+	"github.com/raftlock/raftlock/agent/local/explain"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/telemetry/measure"
+)
+
+// endEvent is the event from which this agent learns that a hold has ended.
+type endEvent uint8
+
+const (
+	onRelease    endEvent = iota // the application has released or cancelled it
+	onGiveUp                     // the client has released it as lost
+	onDeadline                   // its holder deadline has passed
+	onRevocation                 // the cluster has taken it away
+	onMissing                    // the cluster no longer has it, and does not say why
+	onSessionEnd
+)
+
+// ending is how a hold has ended.
+type ending struct {
+	how    string // the label of the metrics
+	reason string // the audit log's reason for a loss
+	cause  string // the log's cause of a loss
+}
+
+// isLoss is false if the application released the hold, or closed its session, in time.
+func (x ending) isLoss() bool { return x.cause != "" }
+
+// endingOf returns how e has ended. What its client has said counts before what happened later.
+func (s *session) endingOf(e *entry, event endEvent) ending {
+	deadline := s.lease.deadlineOf(e)
+	expired := event == onDeadline || s.host.now >= deadline
+	givenUp := event == onGiveUp || e.clientEnd == api.HoldEnd_HOLD_END_NOT_RENEWED || e.clientEnd == api.HoldEnd_HOLD_END_MAXIMUM_TIME
+	closed := s.closed && s.notes.closedAt < deadline && !givenUp
+	exited := s.opener.exited && len(s.joined) == 0 && !givenUp
+	revoked := ending{measure.Revoked, audit.Revoked, explain.Revoked}
+	lost := func(cause string) ending { return ending{measure.Lost, audit.Expired, cause} }
+	switch {
+	case event == onRevocation:
+		return revoked
+	case e.clientEnd == api.HoldEnd_HOLD_END_RELEASED, event == onRelease && !givenUp:
+		return ending{how: measure.Released}
+	case closed && s.notes.killed, !closed && exited && event == onSessionEnd:
+		return ending{measure.SessionEnded, audit.Exited, explain.ProcessExited}
+	case closed:
+		return ending{how: measure.SessionEnded}
+	case e.revoked:
+		return revoked
+	case exited: // the session has outlived its process
+		return ending{measure.Lost, audit.Exited, explain.ProcessExited}
+	case e.clientEnd == api.HoldEnd_HOLD_END_MAXIMUM_TIME:
+		return lost(explain.MaximumTime)
+	case expired, e.clientEnd == api.HoldEnd_HOLD_END_NOT_RENEWED:
+		return lost(s.whyNotRenewed(deadline))
+	// From here on the lease is good, so no outage is to blame.
+	case givenUp && s.silentSince(deadline-s.lease.ttl): // a paused client has missed the last renewals
+		return lost(explain.ProcessSilent)
+	case givenUp: // clients before 0.9.0 do not say why
+		return lost(explain.Unknown)
+	case event == onSessionEnd:
+		return ending{measure.SessionEnded, audit.Unknown, explain.Unknown}
+	}
+	return ending{measure.Lost, audit.Unknown, explain.Unknown}
+}
+
+// whyNotRenewed returns what went wrong in the last TTL before deadline, or before now if that is earlier.
+func (s *session) whyNotRenewed(deadline time.Duration) string {
+	now, otherwise := s.host.now, explain.Unknown
+	if s.silentSince(min(deadline, now) - s.lease.ttl) {
+		otherwise = explain.ProcessSilent
+	}
+	return cmp.Or(s.host.explain.OutageBefore(deadline, s.lease.ttl, now), otherwise)
+}
+
+// silentSince reports whether the session has lacked a responsive process at any time after since.
+func (s *session) silentSince(since time.Duration) bool {
+	return s.notes.silentAt > max(since, 0) || !s.vouched(s.host.now)
+}
+
+// noteClientEnd keeps the first reason that the client gives for the end of a hold.
+func (e *entry) noteClientEnd(end api.HoldEnd) { e.clientEnd = cmp.Or(e.clientEnd, end) }
+
+// noteAppliedReleases finds the holds that a client from before 0.9.0 released through the previous run of this
+// agent. The answers in a reconcile do not say which hold each release has ended. But if there are as many
+// successful releases as holds that are gone, then all of those were released.
+func (s *session) noteAppliedReleases(reconciled *command.Result) {
+	releases := 0
+	for _, a := range reconciled.Answered {
+		// Of the stored answers, only that to a release has no TTL.
+		if s.entries[a.Seq] != nil && a.Result.GetCode() == command.Code_CODE_OK && a.Result.GetTtlNanos() == 0 {
+			releases++
+		}
+	}
+	var gone []*entry
+	for _, st := range reconciled.Standings {
+		if e := s.entries[st.Seq]; e != nil && e.inUse() && st.State == command.Standing_STATE_GONE {
+			gone = append(gone, e)
+		}
+	}
+	if releases == len(gone) {
+		for _, e := range gone {
+			e.noteClientEnd(api.HoldEnd_HOLD_END_RELEASED)
+		}
+	}
+}
