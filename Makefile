@@ -130,7 +130,7 @@ RELEASED ?= $(shell awk 'END { print $$1 }' tests/released/releases.txt)
 
 .PHONY: compare
 compare: python-venv programs ## platforms: run the tables of stops and waits on a release, and compare with today's results (RELEASED=the previous)
-	RAFTLOCK_COMPARE=$(RELEASED) $(GO) test -vet=off -count=1 -p 1 -timeout $(TEST_TIMEOUT) -run '^Test(Stops|GoWaits|PythonWaits)$$' ./cmd/internal/cli ./tests/contract
+	RAFTLOCK_COMPARE=$(RELEASED) $(GO) test -vet=off -count=1 -p 1 -timeout $(TEST_TIMEOUT) -run '^Test(Stops|GoWaits|PythonWaits|RunWaits)$$' ./cmd/internal/cli ./tests/contract
 
 BASE ?= main
 

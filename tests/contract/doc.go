@@ -66,14 +66,17 @@
 // prints "start CALL", and waits until it has read the line "return". It then releases the lock, or leaves the
 // election. At the end it prints "ended CALL OUTCOME", with "ok", "timeout", "session ended", "lost" or any other error.
 //
+// The direct calls (see the type calls) have priority 3 and the metadata command=CALL. Before such a call ends
+// with a timeout, the waiter prints "timeout CALL queued MESSAGE", or the same with "unanswered".
+//
 // A call named CALL-in-OUTER first takes the lock outer/CALL-in-OUTER, and holds it while it waits. OUTER is "lock"
 // for a lock of the same session, and "other" for one of a second client. The outcome is that of the inner call.
 //
 // # Comparing with a release
 //
-//	RAFTLOCK_COMPARE=0.7.0 go test -count=1 -run 'Test(Go|Python)Waits' ./tests/contract
+//	RAFTLOCK_COMPARE=0.7.0 go test -count=1 -run 'Test(Go|Python|Run)Waits' ./tests/contract
 //
-// runs the waits with that release's agents and its Go and Python clients. An outcome that differs from today's
+// runs the waits with that release's programs and its Go and Python clients. An outcome that differs from today's
 // fails, unless the client's table has it with a reason. With -v, the test lists those differences too.
 //
 // # Adding a client

@@ -54,9 +54,11 @@ func TestGoWaits(t *testing.T) {
 		p = goWaiterOf(t, r)
 	}
 	ownSession := []string{"Session.Lock", "RunInSession"}
+	direct := []string{"Lock", "RLock", "permit", "LockAgain", "LockAll"}
 	outcomes := table{
 		{scenarios: outages, calls: ownSession, outcome: "session ended", why: "the caller's own session is not replaced"},
 		{scenarios: lateGrant, calls: ownSession, outcome: "lost or session ended", why: "the caller's own session is not replaced"},
+		{releases: upToV080, scenarios: []string{"timeouts"}, calls: direct, outcome: "unknown", why: "Error.Queued came with 0.9.0"},
 		{
 			releases: v060, scenarios: lateGrant, outcome: "lost or ok",
 			calls: []string{"Lock", "RLock", "permit", "LockAgain", "LockAll", "Campaign", "Named", "Lock-in-lock", "Lock-in-other", "LockAll-in-lock", "Campaign-in-lock"},
@@ -67,6 +69,7 @@ func TestGoWaits(t *testing.T) {
 		waits:     []string{"Lock", "RLock", "permit", "LockAgain", "LockAll", "Campaign", "Run", "Named"},
 		unlimited: []string{"Locker"},
 		tries:     []string{"TryLock"},
+		direct:    direct,
 		fragile:   append([]string{"Lock-in-lock", "Lock-in-other", "LockAll-in-lock", "Campaign-in-lock", "Run-in-lock"}, ownSession...),
 	})
 }

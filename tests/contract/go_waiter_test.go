@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"reflect"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +15,9 @@ import (
 	"github.com/raftlock/raftlock/sdk/go/election"
 	"github.com/raftlock/raftlock/sdk/go/locker"
 )
+
+// waiterPriority is the priority of all waiters' direct calls.
+const waiterPriority = 3
 
 // goWaiter is also compiled with the clients of releases, so this file uses no other file of the package.
 func goWaiter(ttl time.Duration) {
@@ -36,12 +40,27 @@ func goWaiter(ttl time.Duration) {
 				ctx, cancel = context.WithTimeout(ctx, fromMillis(limit))
 				defer cancel()
 			}
-			fmt.Println("ended", name, goOutcome(goCall(ctx, client, ttl, name, func() {
+			err := goCall(ctx, client, ttl, name, func() {
 				fmt.Println("start", name)
 				<-returning
-			})))
+			})
+			if e, ok := errors.AsType[*raftlock.Error](err); ok && errors.Is(err, context.DeadlineExceeded) {
+				fmt.Println("timeout", name, goTimeoutKind(e), err)
+			}
+			fmt.Println("ended", name, goOutcome(err))
 		}()
 	}
+}
+
+// goTimeoutKind uses reflection, because older releases lack the field.
+func goTimeoutKind(e *raftlock.Error) string {
+	switch queued := reflect.ValueOf(*e).FieldByName("Queued"); {
+	case !queued.IsValid():
+		return "unknown"
+	case queued.Bool():
+		return "queued"
+	}
+	return "unanswered"
 }
 
 func goOutcome(err error) any {
@@ -90,17 +109,21 @@ func goCall(ctx context.Context, client *raftlock.Client, ttl time.Duration, nam
 		}
 		return err
 	}
+	priority, metadata := raftlock.WithPriority(waiterPriority), raftlock.WithMetadata(map[string]string{"command": name})
+	if nested {
+		priority = raftlock.WithPriority(0)
+	}
 	switch call {
 	case "Lock":
-		return under(client.Lock(ctx, name))
+		return under(client.Lock(ctx, name, priority, metadata))
 	case "RLock":
-		return under(client.RLock(ctx, name))
+		return under(client.RLock(ctx, name, priority, metadata))
 	case "permit":
-		return under(client.Lock(ctx, name, raftlock.WithPermits(2)))
+		return under(client.Lock(ctx, name, priority, metadata, raftlock.WithPermits(2)))
 	case "LockAgain":
-		return under(client.LockAgain(ctx, name))
+		return under(client.LockAgain(ctx, name, priority, metadata))
 	case "LockAll":
-		return under(client.LockAll(ctx, []string{"1/" + name, name}))
+		return under(client.LockAll(ctx, []string{"1/" + name, name}, priority, metadata))
 	case "TryLock":
 		return under(client.TryLock(ctx, name))
 	case "Run":

@@ -25,6 +25,8 @@ func TestMain(m *testing.M) {
 		goWorker(os.Args[1:])
 	case "waiter":
 		goWaiter(fromMillis(os.Args[1]))
+	case "run-waiter":
+		runWaiter(fromMillis(os.Args[1]))
 	default:
 		os.Exit(devagent.Main(m, root, &bin))
 	}
@@ -88,7 +90,7 @@ func checkWaits(t *testing.T, p program, outcomes table, groups ...calls) {
 func runAll(t *testing.T, p program, tests map[string]func(*testing.T)) {
 	if r, ok := released.Compared(t); ok {
 		if p.release != r {
-			t.Fatalf("RAFTLOCK_COMPARE is %s, but only TestGoWaits and TestPythonWaits can run a release: choose them with -run", r.Version)
+			t.Fatalf("RAFTLOCK_COMPARE is %s, but only TestGoWaits, TestPythonWaits and TestRunWaits can run a release: choose them with -run", r.Version)
 		}
 		bin = r.Programs(t, root) // no scenario runs before t.Parallel has returned
 	}

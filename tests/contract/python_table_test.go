@@ -28,6 +28,7 @@ var pythonCalls = calls{
 	waits:     slices.Concat(sessionWaits, plainWaits, []string{"tooz"}),
 	unlimited: withAsync("run"),
 	tries:     withAsync("try_lock"),
+	direct:    withAsync("lock", "shared", "permit", "lock_all"),
 	fragile:   withAsync("lock-in-lock"),
 }
 
@@ -48,6 +49,7 @@ const (
 	outerIsLost = "the caller must not go on without its outer lock"
 	queuesAgain = "since 0.7.0, a call queues again after its lease has ended"
 	wentOn      = "0.7.0 began the work without the outer lock"
+	lossCounted = "before 0.9.0, a lost lock ended a wait even after its release"
 	waitsOn     = "since 0.7.0, the lock for redis-py waits on when its agent stops"
 )
 
@@ -58,6 +60,9 @@ var pythonTable = table{
 	{scenarios: lateGrant, calls: slices.Concat(inSameSession, inOtherSession), outcome: "lost or session ended", why: outerIsLost},
 	{scenarios: []string{"agent-stopped"}, calls: plainInSession, outcome: "timeout", why: outerIsLost},
 	{scenarios: leaseEnds, calls: inAsyncJob, outcome: "cancelled", why: "the loss of its lock cancels an async job"},
+
+	{releases: upToV080, scenarios: retries, calls: sessionWaits, outcome: "session ended or ok", why: lossCounted},
+	{releases: upToV080, scenarios: retries, calls: []string{"tooz"}, outcome: "ToozError or ok", why: lossCounted},
 
 	{releases: v070, scenarios: leaseEnds, calls: inOtherSession, outcome: "ok", why: wentOn},
 	{releases: v070, scenarios: []string{"agent-stopped"}, calls: plainInSession, outcome: "ok", why: wentOn},

@@ -30,6 +30,7 @@ func TestNodeWaits(t *testing.T) {
 	needsDriver(t, "node", "Node.js (make node-driver)")
 	checkWaits(t, program{args: []string{"node", "testdata/waiter.mjs"}}, nil, calls{
 		waits:     []string{"lock", "shared", "permit", "withLock"},
+		direct:    []string{"lock", "shared", "permit", "withLock"},
 		unlimited: []string{"lead"},
 		tries:     []string{"tryLock"},
 		fragile:   []string{"lock-in-lock", "lock-in-other"},
@@ -50,6 +51,7 @@ func javaProgram(t *testing.T, class string) program {
 func TestJavaWaits(t *testing.T) {
 	checkWaits(t, javaProgram(t, "Waiter"), nil, calls{
 		waits:     []string{"lock", "shared", "permit", "Mutex.tryLock"},
+		direct:    []string{"lock", "shared", "permit"},
 		unlimited: []string{"Mutex.lock", "executeLocked", "lead"},
 		tries:     []string{"tryLock"},
 		fragile:   []string{"lock-in-lock", "lock-in-other"},

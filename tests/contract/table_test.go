@@ -27,7 +27,13 @@ var (
 	leaseEnds = slices.Concat(outages, lateGrant)
 )
 
-var v060 = []string{"0.6.0"}
+// retries are the scenarios in which a caller has handled a loss, and calls again.
+var retries = []string{"retry-cut-off", "retry-agent-down", "retry-afterwards"}
+
+var (
+	v060     = []string{"0.6.0"}
+	upToV080 = []string{"0.6.0", "0.7.0", "0.8.0"}
+)
 
 // outcomes returns what a cell allows in a release, or today for "".
 func (tb table) outcomes(release, scenario, call, usual string) []string {

@@ -21,6 +21,8 @@ type calls struct {
 	fragile   []string // they wait in their own session or under an outer lock, so the end of a lease may end them
 	lasting   []string // they wait under an outer lock, with a lease that outlasts every fault
 
+	direct []string // those of the above that pass a priority and metadata, and get the client's own error
+
 	group string   // names the subtests, if a client has several groups of calls
 	only  []string // their scenarios; nil for all
 }
@@ -108,6 +110,13 @@ var waitScenarios = map[string]func(*waitTrial){
 		t.expectOutcome(all, "ok")
 	},
 
+	"begin-cut-off":    func(t *waitTrial) { t.beginIn(cutOff) },
+	"begin-agent-down": func(t *waitTrial) { t.beginIn(agentDown) },
+	"retry-cut-off":    func(t *waitTrial) { t.retryIn(cutOff) },
+	"retry-agent-down": func(t *waitTrial) { t.retryIn(agentDown) },
+	"retry-afterwards": func(t *waitTrial) { t.retryAfter(cutOff) },
+
+	"timeouts": (*waitTrial).timeOut,
 	// A limit that began again with each session would never end.
 	"limit": func(t *waitTrial) {
 		t.startAlone()
@@ -196,7 +205,11 @@ func (t *waitTrial) keepsItsPlace(fault func()) {
 	all := t.calls.waiting()
 	t.queue(all)
 	for _, name := range all {
-		go func() { _, _ = t.rivalClient.Lock(t.Context(), name) }() // it never releases the lock
+		var same []raftlock.LockOption
+		if slices.Contains(t.calls.direct, name) {
+			same = append(same, raftlock.WithPriority(waiterPriority))
+		}
+		go func() { _, _ = t.rivalClient.Lock(t.Context(), name, same...) }() // it never releases the lock
 	}
 	t.awaitWaiters(all, 2)
 	fault()
@@ -237,6 +250,7 @@ func (t *waitTrial) queue(names []string) {
 // unless the table says that it fails. It must then fail while the rival still holds its lock.
 func (t *waitTrial) expectQueuedAgain(names []string) {
 	t.awaitWaiters(names, 1)
+	t.expectOptionsKept()
 	failing := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(t.allowed(name, "ok"), "ok") })
 	for began := time.Now(); !t.allEnded(failing); time.Sleep(50 * time.Millisecond) {
 		if time.Since(began) > patience/3 {
@@ -260,6 +274,21 @@ func (t *waitTrial) expectQueuedAgain(names []string) {
 		}
 		t.expectCell(name, got, "ok")
 	}
+}
+
+// expectOptionsKept checks that the calls still wait with their priority and metadata.
+func (t *waitTrial) expectOptionsKept() {
+	t.Helper()
+	t.awaitEach(t.calls.direct, "is in the queue", func(name string) bool {
+		info, err := t.rivalClient.Get(t.Context(), name, raftlock.WithPeople())
+		if err != nil || len(info.Queue) == 0 {
+			return false
+		}
+		if w := info.Queue[0]; w.Priority != waiterPriority || w.Command != name {
+			t.Errorf("%s waits with priority %d and command %q, want %d and its name", name, w.Priority, w.Command, waiterPriority)
+		}
+		return true
+	})
 }
 
 func (t *waitTrial) hasEnded(name string) bool { return len(t.printed("ended "+name)) > t.seen[name] }

@@ -16,6 +16,7 @@ import java.util.concurrent.TimeUnit;
 
 /** The waiter for Java: see ../doc.go. */
 public final class Waiter {
+  private static final Duration NO_LIMIT = Duration.ofHours(1);
   private static final CompletableFuture<Void> returning = new CompletableFuture<>();
 
   public static void main(String[] args) throws IOException {
@@ -29,7 +30,7 @@ public final class Waiter {
       }
       String name = line.split(" ")[0];
       long limitMs = Long.parseLong(line.split(" ")[1]);
-      Duration limit = limitMs > 0 ? Duration.ofMillis(limitMs) : Duration.ofHours(1);
+      Duration limit = limitMs > 0 ? Duration.ofMillis(limitMs) : NO_LIMIT;
       Client client = clients.computeIfAbsent(name, none -> new Client(null, ttl));
       new Thread(() -> System.out.println("ended " + name + " " + outcome(client, ttl, name, limit))).start();
     }
@@ -37,7 +38,10 @@ public final class Waiter {
   }
 
   private static Object outcome(Client client, Duration ttl, String name, Duration limit) {
-    LockOptions options = new LockOptions().timeout(limit);
+    LockOptions options = new LockOptions().priority(name.contains("-in-") ? 0 : 3).metadata(Map.of("command", name));
+    if (!limit.equals(NO_LIMIT) || name.equals("tryLock")) { // a try has a default, which a busy host could miss
+      options.timeout(limit);
+    }
     Mutex mutex = client.mutex(name);
     try {
       switch (name) {
@@ -78,7 +82,11 @@ public final class Waiter {
     } catch (InterruptedException e) {
       return name.equals("lead") ? "ok" : e;
     } catch (RaftLockException e) {
-      return e.reason().equals("TIMEOUT") ? "timeout" : e;
+      if (!e.reason().equals("TIMEOUT")) {
+        return e;
+      }
+      System.out.println("timeout " + name + (e.queued() ? " queued " : " unanswered ") + e.getMessage());
+      return "timeout";
     }
   }
 

@@ -24,8 +24,9 @@ async function call(name, timeoutMs) {
         if (!stop.signal.aborted) throw error;
       });
   }
-  if (name === 'withLock') return await client.withLock(name, { timeoutMs }, work);
-  const options = { timeoutMs, ...{ shared: { shared: true }, permit: { permits: 2 } }[name] };
+  const terms = { shared: { shared: true }, permit: { permits: 2 } }[name];
+  const options = { timeoutMs, priority: outer ? 0 : 3, metadata: { command: name }, ...terms };
+  if (name === 'withLock') return await client.withLock(name, options, work);
   // A try has a default limit, which a busy host could miss.
   const lock = await (name === 'tryLock' ? client.tryLock(name, { timeoutMs: 3_600_000 }) : client.lock(name, options));
   await work();
@@ -38,7 +39,11 @@ for await (const line of createInterface({ input: process.stdin })) {
   else
     call(name, Number(limit) || undefined).then(
       () => console.log('ended', name, 'ok'),
-      (error) => console.log('ended', name, error.reason === 'TIMEOUT' ? 'timeout' : `${error}`),
+      (error) => {
+        const timedOut = error.reason === 'TIMEOUT';
+        if (timedOut) console.log('timeout', name, error.queued ? 'queued' : 'unanswered', error.message);
+        console.log('ended', name, timedOut ? 'timeout' : `${error}`);
+      },
     );
 }
 process.exit();

@@ -40,7 +40,9 @@ def reporting(name: str) -> Iterator[None]:
     outcome = "ok"
     try:
         yield
-    except TimeoutError:
+    except TimeoutError as err:
+        if isinstance(err, raftlock.RaftLockError):
+            say("timeout", name, "queued" if err.queued else "unanswered", err)
         outcome = "timeout"
     except (raftlock.SessionEndedError, raftlock.ExpiredError):
         outcome = "session ended"
@@ -84,12 +86,13 @@ second_async = {seconds: raftlock.AsyncClient(ttl=seconds) for seconds in (ttl, 
 
 def taking(client: Any, name: str, limit: float | None) -> Any:
     """Call the client. A with block, or an async one, releases the result."""
-    kind, _ = kinds(name)
+    kind, outer = kinds(name)
+    options = {"timeout": limit, "priority": 0 if outer else 3, "metadata": {"command": name}}
     if kind == "lock_all":
-        return client.lock_all([f"1/{name}", name], timeout=limit)
+        return client.lock_all([f"1/{name}", name], **options)
     if kind == "try_lock":
         return client.try_lock(name)
-    return client.lock(name, timeout=limit, **OPTIONS.get(kind, {}))
+    return client.lock(name, **options, **OPTIONS.get(kind, {}))
 
 
 def call(client: Any, name: str, limit: float | None) -> None:
