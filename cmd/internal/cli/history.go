@@ -25,8 +25,8 @@ const historyLong = `Lists the recent and current holds of the locks under PREFI
 first. The leader remembers up to 16,384 changes of locks, and may forget some in a restart.
 The last line says how far back they reach. The agent's --audit-log is the lasting record.
 
-Times are by the leader's clock. A "?" (null in JSON) is a value from before the history
-begins. FROM and TO are when the leader began to commit the grant and the end. ENDED is:
+FROM and TO are when the leader began each commit, by its clock. A "?" is older than the history
+(null in JSON), or a guess among one session's shared holds (from_guessed in JSON). ENDED is:
   RELEASED       the holder released it; raftlock run does so even if its command failed
   SESSION_ENDED  the process exited, was killed or closed its client, without a release
   EXPIRED        the leader saw no renewal within the TTL
@@ -146,7 +146,7 @@ func (h history) print(w io.Writer, now time.Time) error {
 	}
 	for _, hold := range h.Holds {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", quoteName(hold.Lock), quoteName(hold.Owner), cmp.Or(plain(hold.Agent), "?"),
-			hold.tokenText(), when(hold.From), hold.endCells(when))
+			hold.tokenText(), when(hold.knownFrom()), hold.endCells(when))
 	}
 	reach := "\nThe history reaches back to"
 	if len(h.Holds) == 0 {
@@ -154,6 +154,14 @@ func (h history) print(w io.Writer, now time.Time) error {
 	}
 	fmt.Fprintf(t, "%s %s (%v ago). Earlier holds are not known.\n", reach, since.Format(time.DateTime+" MST"), max(0, now.Sub(since)).Truncate(time.Second))
 	return t.Flush()
+}
+
+// knownFrom returns From, or nil if that is a guess.
+func (h *pastHold) knownFrom() *time.Time {
+	if h.FromGuessed {
+		return nil
+	}
+	return h.From
 }
 
 func (h *pastHold) tokenText() string {
@@ -176,7 +184,7 @@ func (h *pastHold) endCells(when func(*time.Time) string) string {
 		return "-\t-\tstill held"
 	}
 	length, ended := "?", "?"
-	if h.From != nil && h.To != nil && !h.To.Before(*h.From) { // the clocks of two leaders can differ
+	if h.knownFrom() != nil && h.To != nil && !h.To.Before(*h.From) { // the clocks of two leaders can differ
 		d := h.To.Sub(*h.From).Round(time.Millisecond)
 		if d >= time.Minute {
 			d = d.Round(time.Second)

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"encoding/hex"
+	"math"
 	"slices"
 	"time"
 
@@ -34,8 +35,12 @@ type pastHold struct {
 	// Kept means that the lock stayed taken after To, for its minimum time. Without KeptUntil, it still is.
 	Kept      bool       `json:"kept,omitempty"`
 	KeptUntil *time.Time `json:"kept_until,omitempty"`
+	// FromGuessed means that From may belong to another of the session's shared holds.
+	FromGuessed bool `json:"from_guessed,omitempty"`
 
 	revoked bool
+	// beganAt and endedAt number the first change of the hold, and the one that freed it. The latter may be 0, for none.
+	beganAt, endedAt int
 }
 
 // holdsOf pairs the past changes into holds, oldest first. current has the changes with which a watch
@@ -58,12 +63,51 @@ func holdsOf(past, current []*raftlockv1.Change) []*pastHold {
 	slices.SortStableFunc(older, func(a, b *pastHold) int {
 		return cmp.Or(cmp.Compare(a.Lock, b.Lock), cmp.Compare(a.tokenText(), b.tokenText()), cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Session, b.Session))
 	})
-	return append(older, known...)
+	holds := append(older, known...)
+	markGuesses(holds)
+	return holds
+}
+
+// markGuesses finds the shared holds of one session that overlap. The changes do not say which of them has ended.
+// holds are in the order in which they began.
+func markGuesses(holds []*pastHold) {
+	type sharer struct {
+		lock, owner, session string
+		token                uint64
+	}
+	bySharer := map[sharer][]*pastHold{}
+	for _, h := range holds {
+		if h.Shared && h.Token != nil {
+			s := sharer{h.Lock, h.Owner, h.Session, *h.Token}
+			bySharer[s] = append(bySharer[s], h)
+		}
+	}
+	for _, own := range bySharer {
+		first, until := 0, 0
+		for i, h := range own {
+			until = max(until, cmp.Or(h.endedAt, math.MaxInt))
+			if i == len(own)-1 || (own[i+1].From != nil && own[i+1].beganAt > until) {
+				markOverlapping(own[first : i+1])
+				first = i + 1
+			}
+		}
+	}
+}
+
+// markOverlapping marks overlapping holds, unless they began together or ended together: then any pairing is right.
+func markOverlapping(holds []*pastHold) {
+	same := func(a, b *time.Time) bool { return a == b || (a != nil && b != nil && a.Equal(*b)) }
+	startsDiffer := slices.ContainsFunc(holds, func(h *pastHold) bool { return !same(h.From, holds[0].From) })
+	endsDiffer := slices.ContainsFunc(holds, func(h *pastHold) bool { return !same(h.To, holds[0].To) })
+	for _, h := range holds {
+		h.FromGuessed = startsDiffer && endsDiffer
+	}
 }
 
 // ledger has the holds that some changes tell of.
 type ledger struct {
-	holds []*pastHold
+	applied int // how many changes
+	holds   []*pastHold
 	// open has those that are still held or kept, by lock. If a session shares a lock with itself, its
 	// holds have one holdID, and the oldest is taken to end first.
 	open map[string]map[holdID][]*pastHold
@@ -84,6 +128,7 @@ func replay(changes []*raftlockv1.Change) *ledger {
 }
 
 func (l *ledger) apply(c *raftlockv1.Change) {
+	l.applied++
 	id := holdID{token: c.Holder.GetToken()}
 	if c.Mode == raftlockv1.Mode_MODE_SHARED {
 		id.sharer = cmp.Or(string(c.Holder.GetSession()), c.Holder.GetOwner())
@@ -105,6 +150,7 @@ func (l *ledger) apply(c *raftlockv1.Change) {
 	case raftlockv1.Change_WHAT_FREED:
 		holds := l.find(id, c)
 		l.open[c.Lock][id] = holds[1:]
+		holds[0].endedAt = l.applied
 		if h := holds[0]; c.Holder.GetProcess() == raftlockv1.Process_PROCESS_GONE {
 			h.Held, h.Kept, h.KeptUntil = false, true, timeOf(c)
 		} else {
@@ -117,7 +163,7 @@ func (l *ledger) apply(c *raftlockv1.Change) {
 func (l *ledger) begin(id holdID, c *raftlockv1.Change) *pastHold {
 	h := &pastHold{
 		Lock: c.Lock, Owner: c.Holder.GetOwner(), Agent: c.Holder.GetAgent(), Session: hex.EncodeToString(c.Holder.GetSession()),
-		Token: &id.token, Shared: c.Mode == raftlockv1.Mode_MODE_SHARED, Held: true,
+		Token: &id.token, Shared: c.Mode == raftlockv1.Mode_MODE_SHARED, Held: true, beganAt: l.applied,
 	}
 	if c.Mode == raftlockv1.Mode_MODE_PERMIT {
 		h.Permit = new(c.Holder.GetPermit())

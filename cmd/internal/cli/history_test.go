@@ -47,6 +47,12 @@ func TestHistoryPairsChanges(t *testing.T) {
 		{"one sharer is revoked", "1 TAKEN ann 7 SHARED; 2 TAKEN ben 7 SHARED; 3 REVOKED ben 7 SHARED; 4 FREED ben 7 SHARED RELEASED; 5 FREED ann 7 SHARED RELEASED",
 			"0 TAKEN cho 7 SHARED", "cho 7 (shared) ? - - still held; ann 7 (shared) 1 5 4s RELEASED; ben 7 (shared) 2 4 2s REVOKED"},
 		{"shared with itself", "1 TAKEN ann 7 SHARED", "0 TAKEN ann 7 SHARED; 0 TAKEN ann 7 SHARED", "ann 7 (shared) ? - - still held; ann 7 (shared) 1 - - still held"},
+		{"readers of one session overlap", "1 TAKEN ann 7 SHARED; 2 TAKEN ann 7 SHARED; 3 FREED ann 7 SHARED RELEASED; 4 FREED ann 7 SHARED LOST; 5 TAKEN ann 7 SHARED; 6 FREED ann 7 SHARED RELEASED",
+			"", "ann 7 (shared) ? 3 ? RELEASED; ann 7 (shared) ? 4 ? LOST; ann 7 (shared) 5 6 1s RELEASED"},
+		{"one of them is left", "1 TAKEN ann 7 SHARED; 2 TAKEN ann 7 SHARED; 3 FREED ann 7 SHARED RELEASED", "0 TAKEN ann 7 SHARED", "ann 7 (shared) ? 3 ? RELEASED; ann 7 (shared) ? - - still held"},
+		{"one is older than the history", "1 TAKEN ann 7 SHARED; 2 FREED ann 7 SHARED RELEASED", "0 TAKEN ann 7 SHARED", "ann 7 (shared) ? - - still held; ann 7 (shared) ? 2 ? RELEASED"},
+		{"they end together", "1 TAKEN ann 7 SHARED; 2 TAKEN ann 7 SHARED; 3 FREED ann 7 SHARED EXPIRED; 3 FREED ann 7 SHARED EXPIRED", "", "ann 7 (shared) 1 3 2s EXPIRED; ann 7 (shared) 2 3 1s EXPIRED"},
+		{"they begin together", "1 TAKEN ann 7 SHARED; 1 TAKEN ann 7 SHARED; 3 FREED ann 7 SHARED RELEASED", "0 TAKEN ann 7 SHARED", "ann 7 (shared) 1 3 2s RELEASED; ann 7 (shared) 1 - - still held"},
 		{"a permit", "1 TAKEN ann 7 PERMIT; 2 FREED ann 7 PERMIT LOST", "", "ann 7 (permit 0) 1 2 1s LOST"},
 		{"converted twice", "1 CONVERTED ann 8 SHARED; 2 CONVERTED ann 9", "0 TAKEN ann 9", "ann ? ? 1 ? CONVERTED; ann 8 (shared) 1 2 1s CONVERTED; ann 9 2 - - still held"},
 		{"kept", "1 TAKEN ann 7; 2 KEPT ann 7 EXPIRED; 5 FREED ann 7 GONE RELEASED", "", "ann 7 1 2 1s EXPIRED, kept until 5"},
@@ -96,6 +102,9 @@ func TestHistoryAnswers(t *testing.T) {
 			{Changes: changesOf("3 TAKEN ann 7"), SinceUnixNanos: new(int64(1e9))},
 		}}, 0, `{ "since": "1970-01-01T00:00:01Z", "holds": [ { "lock": "a", "owner": "ann", "agent": "n1", "token": 7, "held": false, ` +
 			`"from": "1970-01-01T00:00:03Z", "to": "1970-01-01T00:00:04Z", "ended": "LOST" } ] }`},
+		{"a guess", "--json", recital{responses: responses{
+			{Changes: changesOf("4 FREED ann 7 SHARED LOST; 3 TAKEN ann 7 SHARED; 2 TAKEN ann 7 SHARED"), SinceUnixNanos: new(int64(1e9))},
+		}}, 0, `"from": "1970-01-01T00:00:02Z", "to": "1970-01-01T00:00:04Z", "ended": "LOST", "from_guessed": true`},
 		{"nothing, as JSON", "--json", recital{responses: nothing}, 0, `"holds": []`},
 		{"nothing", "a", recital{responses: nothing}, 0, "Earlier holds are not known."},
 		{"a broken stream", "a", recital{responses: nothing, err: status.Error(codes.Unavailable, "broken")}, 69, "broken"},
