@@ -116,7 +116,8 @@ type exchange struct {
 	// once means that SetRepeats does not repeat the question.
 	once bool
 	// connects means that the exchange opens a TCP connection. If a datagram is lost, it then fails
-	// after link.ConnectTimeout. Only a slow server gets the whole timeout.
+	// after link.ConnectTimeout, and only a slow server gets the whole timeout. A real login fails that soon only
+	// if its connect is cut. One that is cut later can last for link.LoginTimeout, which is not simulated.
 	connects bool
 }
 
