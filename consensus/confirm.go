@@ -72,20 +72,37 @@ type confirmRound struct {
 //
 // Errors: ErrNotLeading (the leadership has ended), ErrNoQuorum (too few voters said yes
 // within ConfirmTimeout), or the error of ctx. Safe to repeat.
-func (l *Leadership) Confirm(ctx context.Context) error {
-	asked := time.Now()
-	err := l.confirm(ctx)
+func (l *Leadership) Confirm(ctx context.Context) error { return l.BeginConfirm().Wait(ctx) }
+
+// Confirmation is a caller's place in a confirm round.
+type Confirmation struct {
+	leadership *Leadership
+	asked      time.Time
+	round      *confirmRound // nil if the leadership had ended
+}
+
+// BeginConfirm is like Confirm, but does not block. It joins the next round, and Wait returns the result.
+func (l *Leadership) BeginConfirm() Confirmation {
+	return Confirmation{leadership: l, asked: time.Now(), round: l.nextRound()}
+}
+
+// Wait returns nil if the leadership still existed at some time after BeginConfirm. Its errors are those of Confirm.
+func (c Confirmation) Wait(ctx context.Context) error {
+	l := c.leadership
+	err := l.awaitConfirm(ctx, c.round)
 	if confirmed := l.node.cfg.Confirmed; confirmed != nil && err == nil {
-		confirmed(l.term, time.Since(asked))
+		confirmed(l.term, time.Since(c.asked))
 	}
 	return err
 }
 
+// SameRound reports whether the result of c's Wait also holds for other.
+func (c Confirmation) SameRound(other Confirmation) bool { return c.round == other.round }
+
 // ConfirmFails reports whether the last attempt to prove this leadership has failed.
 func (l *Leadership) ConfirmFails() bool { return l.confirms.failed.Load() }
 
-func (l *Leadership) confirm(ctx context.Context) error {
-	r := l.nextRound()
+func (l *Leadership) awaitConfirm(ctx context.Context, r *confirmRound) error {
 	if r == nil {
 		return ErrNotLeading
 	}

@@ -76,8 +76,13 @@ func (n *Node) Read(ctx context.Context) (*fsm.View, error) {
 	if l == nil {
 		return nil, ErrNotLeading
 	}
-	if err := l.Confirm(ctx); err != nil {
+	return l.BeginConfirm().Read(ctx)
+}
+
+// Read is like Node.Read, for a read that arrived before BeginConfirm. The view also serves the other reads of c's round.
+func (c Confirmation) Read(ctx context.Context) (*fsm.View, error) {
+	if err := c.Wait(ctx); err != nil {
 		return nil, err
 	}
-	return n.machine.view(), nil
+	return c.leadership.node.machine.view(), nil
 }

@@ -1,9 +1,8 @@
 package leader
 
 import (
-	"sync"
-
 	"github.com/raftlock/raftlock/agent/cluster/query"
+	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -28,7 +27,7 @@ func (d *downlink) answerQuery(q *linkpb.Query) bool {
 		if q.Upkeep {
 			gets = d.upkeepGets
 		}
-		gets <- q // never blocks: it has room for all its slots
+		gets <- pendingGet{q, d.leader.leadership.BeginConfirm()} // never blocks: it has room for all its slots
 		return true
 	}
 	l := d.leader
@@ -73,33 +72,45 @@ func (d *downlink) slotsFor(q *linkpb.Query) chan struct{} {
 	return d.reads
 }
 
-// answerGets answers linearizable reads of single locks in batches. A batch shares one leadership
-// confirmation, one view of the state, and one message. If the voters are far apart, a batch does
-// not wait for the one before it.
-func (d *downlink) answerGets(gets <-chan *linkpb.Query) {
-	var batches sync.WaitGroup // the read slots limit their number
-	defer batches.Wait()
-	for {
+// pendingGet is a linearizable read of one lock. It joins a confirm round as it arrives, and so waits only for the
+// running round and its own. If it first waited for the link's earlier reads, it would miss up to two more.
+type pendingGet struct {
+	query        *linkpb.Query
+	confirmation consensus.Confirmation
+}
+
+// answerGets answers the reads of each confirm round as a batch, which shares one view of the state and one message.
+func (d *downlink) answerGets(gets <-chan pendingGet) {
+	var first pendingGet // of the next batch, or zero
+	for d.ctx.Err() == nil {
+		if first.query == nil {
+			select {
+			case first = <-gets:
+			case <-d.Done():
+				return
+			}
+		}
+		answer := query.Reader(d.ctx, d.leader.replica, first.confirmation.Read)
 		var batch []*linkpb.Query
-		select {
-		case q := <-gets:
-			batch = append(batch, q)
-		case <-d.Done():
-			return
-		}
-		for len(gets) > 0 {
-			batch = append(batch, <-gets)
-		}
-		if d.leader.leadership.Far() {
-			batches.Go(func() { d.answerBatch(batch) })
-		} else {
-			d.answerBatch(batch)
-		}
+		batch, first = takeRound(first, gets)
+		d.answerBatch(batch, answer)
 	}
 }
 
-func (d *downlink) answerBatch(batch []*linkpb.Query) {
-	answer := query.Reader(d.leader.ctx, d.leader.replica)
+// takeRound returns first and the queued reads of the same round. If it has also taken a read of a later round, that is next.
+func takeRound(first pendingGet, gets <-chan pendingGet) (batch []*linkpb.Query, next pendingGet) {
+	batch = append(batch, first.query)
+	for len(gets) > 0 {
+		get := <-gets
+		if !get.confirmation.SameRound(first.confirmation) {
+			return batch, get
+		}
+		batch = append(batch, get.query)
+	}
+	return batch, pendingGet{}
+}
+
+func (d *downlink) answerBatch(batch []*linkpb.Query, answer func(*linkpb.Query) *linkpb.QueryAnswer) {
 	for len(batch) > 0 && d.ctx.Err() == nil {
 		var answers []*linkpb.QueryAnswer
 		for size := 0; len(answers) < len(batch) && size < largeFrom; {

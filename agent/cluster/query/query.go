@@ -18,13 +18,13 @@ func Answer(ctx context.Context, r *consensus.Node, q *linkpb.Query) *linkpb.Que
 	if q.Stale {
 		return From(r.StaleView(), q)
 	}
-	return Reader(ctx, r)(q)
+	return Reader(ctx, r, r.Read)(q)
 }
 
-// Reader confirms the leadership once, and returns a function that answers the linearizable reads which arrived
-// before that, all from one view of the state.
-func Reader(ctx context.Context, r *consensus.Node) func(*linkpb.Query) *linkpb.QueryAnswer {
-	view, err := r.Read(ctx)
+// Reader calls read once, to confirm the leadership and get a view of r's state. It returns a function that answers
+// linearizable reads from that view, or with the error.
+func Reader(ctx context.Context, r *consensus.Node, read func(context.Context) (*fsm.View, error)) func(*linkpb.Query) *linkpb.QueryAnswer {
+	view, err := read(ctx)
 	return func(q *linkpb.Query) *linkpb.QueryAnswer {
 		if err != nil {
 			return &linkpb.QueryAnswer{Id: q.Id, Detail: err.Error()}
