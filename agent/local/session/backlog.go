@@ -73,6 +73,17 @@ func (s *session) retrySoon() {
 	}
 }
 
+// parkIfUnanswered is called on a new link. An unanswered acquire is sent again only after the reconcile, so
+// later ones must wait for that too.
+func (s *session) parkIfUnanswered() {
+	for _, e := range s.entries {
+		if e.acquire && !e.answered {
+			s.resync.park()
+			return
+		}
+	}
+}
+
 // unpark stops parking, and returns the acquires that were held back, oldest first.
 func (s *session) unpark() []*entry {
 	s.resync.stopParking()

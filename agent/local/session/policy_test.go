@@ -89,8 +89,12 @@ func TestMayNotTake(t *testing.T) {
 			t.Errorf("a repetition heard %v", all)
 		}
 		s.relink()
-		s.proposals()
+		list := s.reconcile()
 		a.acquire(3, "y")
+		s.applied(list, &command.Result{Standings: []*command.Standing{{Seq: 3, State: command.Standing_STATE_UNSEEN}}})
+		if all := a.heard(); len(all) != 0 {
+			t.Errorf("a repetition heard %v", all)
+		}
 		if p := s.proposal(); p.Command.GetAcquire().GetLock() != "y" {
 			t.Errorf("a repetition proposed %v", p)
 		}
