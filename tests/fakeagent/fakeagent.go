@@ -587,6 +587,9 @@ func (a *Agent) Drain(_ context.Context, r *raftlockv1.DrainRequest) (*raftlockv
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.note("drain cancel=%t revoke=%t", r.Cancel, r.Revoke)
+	if r.Poll {
+		a.note("drain poll")
+	}
 	answer := a.drains[0]
 	if len(a.drains) > 1 {
 		a.drains = a.drains[1:]

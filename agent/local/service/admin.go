@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -33,6 +34,11 @@ const byAdministrator = "administrator"
 type Admin struct {
 	api.UnimplementedAdminServer
 	s *API
+
+	// drainMu orders the calls that begin and cancel a drain, and guards drainCancelled.
+	drainMu sync.Mutex
+	// drainCancelled is true from a cancel until the next drain.
+	drainCancelled bool
 }
 
 // NewAdmin makes the administrator's service.

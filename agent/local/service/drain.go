@@ -30,13 +30,10 @@ func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainRespo
 	defer cancel()
 	sessions, out := d.s.a.Sessions(), &api.DrainResponse{}
 	if q.Cancel {
-		if sessions.Leaving() {
-			d.s.log.Info("drain cancelled", "draining", false)
-		}
-		sessions.CancelDrain()
+		d.cancelDrain()
 		return out, nil
 	}
-	begun := sessions.Leave()
+	begun := d.beginDrain(q.Poll)
 	if begun {
 		d.s.log.Info("drain started", "draining", true)
 		d.awaitLeaderKnows(ctx)
@@ -57,11 +54,36 @@ func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainRespo
 	for _, h := range held[:min(len(held), heldMax)] {
 		out.Held = append(out.Held, h.LocalHold)
 	}
+	if out.Cancelled = !sessions.Leaving(); out.Cancelled {
+		out.WaitsForTurn, out.Outlook = false, []string{"the drain was cancelled"}
+		return out, nil
+	}
 	if out.Ready = free && len(held) == 0; out.Ready {
 		sessions.MayStop()
 		out.Outlook = slices.Concat(out.Outlook, describeWaiters(sessions.Waiters(), d.s.a.Plain().Waiters()))
 	}
 	return out, nil
+}
+
+// beginDrain begins a drain unless one is under way, or a poll would undo a cancel.
+func (d *Admin) beginDrain(poll bool) (begun bool) {
+	d.drainMu.Lock()
+	defer d.drainMu.Unlock()
+	if poll && d.drainCancelled {
+		return false
+	}
+	d.drainCancelled = false
+	return d.s.a.Sessions().Leave()
+}
+
+func (d *Admin) cancelDrain() {
+	d.drainMu.Lock()
+	defer d.drainMu.Unlock()
+	if d.s.a.Sessions().Leaving() {
+		d.s.log.Info("drain cancelled", "draining", false)
+	}
+	d.drainCancelled = true
+	d.s.a.Sessions().CancelDrain()
 }
 
 // admitAcquire refuses new acquires while this agent is being drained. An acquire by the current

@@ -134,3 +134,36 @@ func TestDrainOfPlainHolds(t *testing.T) {
 		}
 	})
 }
+
+func TestPollDoesNotUndoACancel(t *testing.T) {
+	withAdmin(t, func(t *testing.T, a *scripted, d *Admin) {
+		a.members = &linkpb.MembersAnswer{Servers: []*linkpb.RaftServer{{ServerId: "2", Voter: true}}}
+		for _, step := range []struct {
+			name                string
+			request             *api.DrainRequest
+			draining, cancelled bool
+		}{
+			{"a poll after a restart", &api.DrainRequest{Poll: true}, true, false},
+			{"a cancel", &api.DrainRequest{Cancel: true}, false, false},
+			{"a poll", &api.DrainRequest{Poll: true}, false, true},
+			{"another command's poll", &api.DrainRequest{Poll: true, Revoke: true}, false, true},
+			{"a new drain, or an older program", &api.DrainRequest{}, true, false},
+			{"a poll of the new drain", &api.DrainRequest{Poll: true}, true, false},
+		} {
+			r, err := d.Drain(t.Context(), step.request)
+			if draining := a.Sessions().Leaving(); err != nil || draining != step.draining || r.Ready != step.draining || r.Cancelled != step.cancelled {
+				t.Errorf("%s: draining is %t; got %v, %v", step.name, draining, r, err)
+			}
+		}
+	})
+}
+
+func TestCancelWhileADrainWaitsForTheLeader(t *testing.T) {
+	withAdmin(t, func(t *testing.T, a *scripted, d *Admin) {
+		a.members = &linkpb.MembersAnswer{Servers: []*linkpb.RaftServer{{ServerId: a.ServerID(), Voter: true}}}
+		time.AfterFunc(noticeTimeout/2, d.cancelDrain)
+		if r, err := d.Drain(t.Context(), &api.DrainRequest{}); err != nil || !r.Cancelled {
+			t.Errorf("got %v, %v", r, err)
+		}
+	})
+}

@@ -42,7 +42,7 @@ spare this host, the agent keeps granting locks and the command waits.
 
 The drain lasts until a restart or --cancel. Safe to interrupt and repeat.
 
-Exit status 75: --wait expired; do not stop the agent yet.`,
+Exit status 75: --wait expired, or the drain was cancelled; do not stop the agent.`,
 		Example: `  raftlock admin drain && systemctl reboot
   raftlock admin drain --revoke-after 10m --wait 15m
   raftlock admin drain --cancel`,
@@ -81,9 +81,9 @@ Exit status 75: --wait expired; do not stop the agent yet.`,
 func (d *drain) run(cmd *cobra.Command) error {
 	begun := time.Now()
 	turn := begun // when the agent began to refuse new locks; zero while it waits for another host
-	for {
+	for poll := false; ; poll = true {
 		spent := time.Since(begun)
-		now, err := d.ask(cmd, d.revokeAfter >= 0 && !turn.IsZero() && time.Since(turn) >= d.revokeAfter)
+		now, err := d.ask(cmd, poll, d.revokeAfter >= 0 && !turn.IsZero() && time.Since(turn) >= d.revokeAfter)
 		switch {
 		case err != nil && cmd.Context().Err() != nil:
 			return d.interrupted()
@@ -91,7 +91,7 @@ func (d *drain) run(cmd *cobra.Command) error {
 			return err
 		case d.cancel:
 			return d.report(cmd, true, "the agent accepts new locks again", nil, map[string]any{"draining": false})
-		case now.GetReady():
+		case now.GetReady(), now.GetCancelled():
 			return d.end(cmd, now)
 		case now.GetWaitsForTurn():
 			turn = time.Time{}
@@ -118,10 +118,10 @@ func (d *drain) interrupted() error {
 	return exit(exitcode.NotAcquired, errors.New("the agent stays drained; run the command again to wait further, or with --cancel to end the drain"))
 }
 
-func (d *drain) ask(cmd *cobra.Command, revoke bool) (*raftlockv1.DrainResponse, error) {
+func (d *drain) ask(cmd *cobra.Command, poll, revoke bool) (*raftlockv1.DrainResponse, error) {
 	var resp *raftlockv1.DrainResponse
 	err := d.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) (err error) {
-		resp, err = c.Drain(ctx, &raftlockv1.DrainRequest{Cancel: d.cancel, Revoke: revoke})
+		resp, err = c.Drain(ctx, &raftlockv1.DrainRequest{Cancel: d.cancel, Revoke: revoke, Poll: poll})
 		return err
 	})
 	return resp, err
@@ -180,9 +180,12 @@ func holdText(h *raftlockv1.LocalHold) string {
 // end prints the result.
 func (d *drain) end(cmd *cobra.Command, now *raftlockv1.DrainResponse) error {
 	text, outlook := "this agent can be stopped", now.GetOutlook()
-	if !now.GetReady() {
+	switch {
+	case now.GetCancelled():
+		text, outlook = "the drain was cancelled: do not stop this agent", nil
+	case !now.GetReady():
 		text, outlook = "this agent should not be stopped yet", nil // d.progress has printed the reason
-	} else if now.GetWaits() > 0 {
+	case now.GetWaits() > 0:
 		outlook = append(outlook, fmt.Sprintf("requests that wait for a lock here: %d; they keep their place if the agent is back soon", now.GetWaits()))
 	}
 	held := make([]map[string]any, 0, len(now.GetHeld()))
@@ -195,7 +198,7 @@ func (d *drain) end(cmd *cobra.Command, now *raftlockv1.DrainResponse) error {
 		outlook = now.GetOutlook()
 	}
 	return d.report(cmd, now.GetReady(), text, outlook, map[string]any{
-		"draining": true, "ready": now.GetReady(), "holds": now.GetHolds(), "waits": now.GetWaits(), "held": held,
+		"draining": !now.GetCancelled(), "ready": now.GetReady(), "holds": now.GetHolds(), "waits": now.GetWaits(), "held": held,
 		"votes": now.GetVotes(), "leads": now.GetLeads(),
 	})
 }

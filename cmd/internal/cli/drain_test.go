@@ -39,6 +39,8 @@ func TestDrain(t *testing.T) {
 		{"it waits", nil, []*raftlockv1.DrainResponse{stillVotes, drained}, 0, "can be stopped", "n4 takes its place", "revoke=false", "revoke=true"},
 		{"it revokes", []string{"--revoke-after", "0"}, []*raftlockv1.DrainResponse{drained}, 0, "can be stopped", "", "revoke=true", "revoke=false"},
 		{"it is cancelled", []string{"--cancel"}, []*raftlockv1.DrainResponse{{}}, 0, "accepts new locks again\n", "", "cancel=true", "cancel=false"},
+		{"another command cancels it", []string{"--wait", "1m"}, []*raftlockv1.DrainResponse{stillHeld, {Cancelled: true}, drained}, 75, "the drain was cancelled", "", "poll", "cancel=true"},
+		{"another command cancels it, in JSON", []string{"--json"}, []*raftlockv1.DrainResponse{{Cancelled: true}, drained}, 75, `"draining": false`, "", "cancel=false", "poll"},
 		{"it is cancelled, and waits", []string{"--cancel", "--wait", "1s"}, nil, 64, "", "--cancel cannot be combined", "", "drain"},
 		{"less than no time", []string{"--wait", "-1s"}, nil, 64, "", "negative", "", "drain"},
 	} {
