@@ -12,12 +12,19 @@ import (
 
 type key struct{}
 
-// Continue returns a context in the trace that the variable TRACEPARENT names. It ignores an invalid
-// value. It also ignores an unsampled one, which would keep the agent from tracing the request at all.
+// stateBytesMax is the longest TRACESTATE that agents keep. A much longer one would exceed their
+// limit for headers, and fail the request.
+const stateBytesMax = 512
+
+// Continue returns a context in the trace of the variables TRACEPARENT and TRACESTATE. It ignores invalid
+// values. It also ignores an unsampled trace, which would keep the agent from tracing the request at all.
 //
 // Use it for acquires and releases only. The renewals and reads of a long job would fill the trace.
 func Continue(ctx context.Context) context.Context {
 	carrier := propagation.MapCarrier{"traceparent": os.Getenv("TRACEPARENT")}
+	if state := os.Getenv("TRACESTATE"); len(state) <= stateBytesMax {
+		carrier["tracestate"] = state
+	}
 	parent := trace.SpanFromContext(propagation.TraceContext{}.Extract(context.Background(), carrier))
 	if !parent.SpanContext().IsSampled() {
 		return ctx
