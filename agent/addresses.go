@@ -20,6 +20,8 @@ type Addressing struct {
 	Outer string
 	// Unresolved says that a name in --join cannot be looked up.
 	Unresolved func() string
+	// JoinFailed says why the last attempt to join an address in --join failed.
+	JoinFailed func() string
 }
 
 func textOf(describe func() string) string {
@@ -62,4 +64,12 @@ func (a *Agent) whyApart() string {
 		return cmp.Or(a.loopbackProblem(), textOf(a.cfg.Addressing.Unresolved))
 	}
 	return a.loopbackProblem()
+}
+
+// withFailedJoin appends to advice why the last join failed, if one did.
+func (a *Agent) withFailedJoin(advice string) string {
+	if why := textOf(a.cfg.Addressing.JoinFailed); why != "" {
+		return advice + "; " + why
+	}
+	return advice
 }

@@ -237,11 +237,11 @@ func (a *Agent) Doing() string {
 		if cause := a.whyApart(); cause != "" {
 			doing += "; " + cause
 		} else if a.cfg.Joins && a.peers.Alone() {
-			doing += findsNobody
+			doing += a.withFailedJoin(findsNobody)
 		}
 		return doing
 	case a.isolated():
-		return seesNobody + cmp.Or(a.whyApart(), checkJoin)
+		return seesNobody + cmp.Or(a.whyApart(), a.withFailedJoin(checkJoin))
 	case len(boot.Clusters) > 1:
 		return "sees more than one cluster in its gossip pool: " + strings.Join(boot.Clusters, " ")
 	}

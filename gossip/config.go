@@ -45,6 +45,8 @@ type Config struct {
 	PeerAddress string
 	// Forwarder: this agent is configured never to vote.
 	Forwarder bool
+	// Expect is this agent's --expect. It is published until the agent has a cluster.
+	Expect int
 	// Join lists the agents to join, each as host or host:port, at most 64. It can be
 	// the same on every agent, because an agent ignores its own address. If it is
 	// empty, this agent only waits until others join it.

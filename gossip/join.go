@@ -87,6 +87,7 @@ func (j *joiner) follow(ctx context.Context, t target, random *rand.Rand) {
 			silence = unresolved
 		}
 		j.pool.silent.note(t, silence)
+		j.pool.joinErrors.Store(t, failed)
 		j.report(first, cmp.Or(unresolved, failed))
 
 		wait := cfg.JoinCheck
@@ -152,7 +153,7 @@ func (j *joiner) joinMissing(ctx context.Context, missing []netip.AddrPort, rand
 		}
 		if failed != nil {
 			j.pool.log.Debug("join target does not answer", slog.String(key.Address, at.String()), slog.Any(key.Error, failed))
-			err = failed
+			err = &joinError{at, failed}
 		}
 		if !isForeign && joinIsSilent(at, failed) {
 			silence = failed
@@ -203,6 +204,8 @@ func (j *joiner) warnUnreachable(err error) {
 	attrs := []any{slog.Int("targets", len(j.pool.targets)), slog.Any(key.Error, err)}
 	if port := j.pool.cfg.Port; port != 0 && port != defaultPort && slices.ContainsFunc(j.pool.targets, func(t target) bool { return t.port == 0 }) {
 		attrs = append(attrs, slog.String("hint", fmt.Sprintf("a --join without a port means port %d, as this agent's --gossip-port; write host:port if the other has another one", port)))
+	} else if problem := j.pool.JoinProblem(); problem != "" {
+		attrs = append(attrs, slog.String("hint", problem))
 	}
 	j.pool.log.Warn("no --join address answers and no other agent is known: retrying", attrs...)
 }

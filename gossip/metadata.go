@@ -30,6 +30,7 @@ const (
 	tagClusterID   = "c"
 	tagRole        = "r"
 	tagKeys        = "k"
+	tagExpect      = "e"
 )
 
 // These roles are published. Which agents vote is decided by Raft's configuration. Newer agents
@@ -51,6 +52,7 @@ type metadata struct {
 	serverID, clusterID string
 	forwarder, noRaft   bool
 	keys                keyIDs
+	expect              int
 }
 
 func (c metadata) tags() map[string]string {
@@ -64,6 +66,9 @@ func (c metadata) tags() map[string]string {
 		if value != "" {
 			tags[key] = value
 		}
+	}
+	if c.expect != 0 {
+		tags[tagExpect] = strconv.Itoa(c.expect)
 	}
 	if c.forwarder {
 		tags[tagRole] = roleForwarder
@@ -95,6 +100,7 @@ func readMetadata(m *serf.Member) (metadata, error) {
 		noRaft:    m.Tags[tagRole] == roleNoRaft,
 		keys:      readKeyIDs(m.Tags[tagKeys]),
 	}
+	c.expect, _ = strconv.Atoi(m.Tags[tagExpect]) // optional
 	var err error
 	if c.incarnation, err = strconv.ParseUint(m.Tags[tagIncarnation], 16, 64); err != nil {
 		return metadata{}, errors.New("the member's incarnation tag is not a number")

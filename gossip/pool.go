@@ -53,6 +53,8 @@ type Pool struct {
 	silent                    silentTargets
 	// lookupErrors maps each name in the configuration to the error of its latest lookup, or to nil.
 	lookupErrors sync.Map
+	// joinErrors maps each join target to the *joinError of its latest attempt, or to nil.
+	joinErrors sync.Map
 
 	// mu guards the data from which the next view is made. Serf must not be called
 	// while mu is held.
@@ -95,6 +97,7 @@ func New(cfg Config) (*Pool, error) {
 			incarnation: cfg.Incarnation,
 			address:     cfg.PeerAddress,
 			forwarder:   cfg.Forwarder,
+			expect:      cfg.Expect,
 		}},
 	}
 	if p.guard == nil {
@@ -184,7 +187,12 @@ func (p *Pool) Publish(serverID, clusterID string, noRaft bool) {
 			slog.Int("server_id_bytes", len(serverID)), slog.Int("cluster_id_bytes", len(clusterID)))
 		return
 	}
-	p.publish(func(c *metadata) { c.serverID, c.clusterID, c.noRaft = serverID, clusterID, noRaft && !c.forwarder })
+	p.publish(func(c *metadata) {
+		c.serverID, c.clusterID, c.noRaft = serverID, clusterID, noRaft && !c.forwarder
+		if clusterID != "" {
+			c.expect = 0 // it no longer matters, and the cluster id needs its room in the tags
+		}
+	})
 }
 
 // publish changes this agent's metadata, and tells the others.
@@ -256,7 +264,7 @@ func (p *Pool) Run(ctx context.Context) error {
 		if cause := network.takeJoinError(address); err != nil && cause != nil {
 			return cause
 		}
-		return err
+		return simplifyJoinError(err)
 	}
 	work.Go(func() { newJoiner(p, dial).run(ctx) })
 	work.Go(func() { newExchanger(p, dial).run(ctx) })

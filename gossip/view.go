@@ -24,6 +24,8 @@ type Member struct {
 	ClusterID string
 	// Forwarder: the agent is configured never to vote.
 	Forwarder bool
+	// Expect is the agent's --expect. It is 0 if the agent has a cluster, or is older than 0.9.0.
+	Expect int
 	// NoRaft: the agent could vote, and says that it runs no Raft server now.
 	NoRaft bool
 	// Incarnation is a random number, new at each start of the agent.
@@ -54,6 +56,7 @@ func (s sighting) member() Member {
 		ServerID:      s.metadata.serverID,
 		ClusterID:     s.metadata.clusterID,
 		Forwarder:     s.metadata.forwarder,
+		Expect:        s.metadata.expect,
 		NoRaft:        s.metadata.noRaft,
 		Incarnation:   s.metadata.incarnation,
 		Alive:         s.alive,

@@ -227,7 +227,10 @@ func (d *Daemon) openAgent() error {
 	cfg.Consensus.LeaderLease = cfg.Consensus.HeartbeatTimeout
 	cfg.Consensus.SnapshotInterval = d.opt.SnapshotInterval
 	cfg.Consensus.ApplyTimeout = max(cfg.Consensus.ApplyTimeout, 3*(cfg.Consensus.HeartbeatTimeout+cfg.Consensus.ElectionTimeout))
-	cfg.Addressing = agent.Addressing{Lost: d.lostAddress, Loopback: d.opt.loopbackRemark(), Outer: d.opt.outerRemark(), Unresolved: d.pool.LookupProblem}
+	cfg.Addressing = agent.Addressing{
+		Lost: d.lostAddress, Loopback: d.opt.loopbackRemark(), Outer: d.opt.outerRemark(),
+		Unresolved: d.pool.LookupProblem, JoinFailed: d.pool.JoinProblem,
+	}
 	d.adaptToDev(&cfg)
 	if d.agent, err = agent.New(cfg); err != nil {
 		return fmt.Errorf("create the agent: %w", err)

@@ -15,7 +15,7 @@ func (d *Daemon) newPool(address string, incarnation uint64) (*gossip.Pool, erro
 	cfg.Name, cfg.Incarnation = d.opt.Name, incarnation
 	cfg.Bind, cfg.Advertise, cfg.Port = d.opt.Bind, d.opt.Advertise, d.opt.GossipPort
 	cfg.PeerAddress, cfg.Forwarder = address, d.opt.Role == RoleForwarder
-	cfg.Join, cfg.Log = d.opt.Join, d.log
+	cfg.Join, cfg.Expect, cfg.Log = d.opt.Join, d.opt.Expect, d.log
 	cfg.Reports = func() bool { return d.agent != nil && d.agent.Leading() } // gossip may call this during agent.New, before d.agent is set
 	cfg.Guard, cfg.Plaintext, cfg.ErrForeign = d.trust, d.opt.trust().Plaintext, trust.ErrForeign
 	cfg.SameCluster = func(ctx context.Context, host netip.Addr) bool {
@@ -41,7 +41,7 @@ func (v poolView) Members() []membership.Member {
 		}
 		out = append(out, membership.Member{
 			Name: m.Name, Address: m.Address, GossipAddress: m.GossipAddress, ServerID: m.ServerID, ClusterID: m.ClusterID,
-			Forwarder: m.Forwarder, NoRaft: m.NoRaft, Dead: !m.Alive, Incarnation: m.Incarnation,
+			Forwarder: m.Forwarder, NoRaft: m.NoRaft, Dead: !m.Alive, Incarnation: m.Incarnation, Expect: m.Expect,
 		})
 	}
 	return out

@@ -40,7 +40,9 @@ func (b *Bootstrap) Answer(f *linkpb.Founding) *linkpb.FoundingAnswer {
 func (b *Bootstrap) promiseLocked(m *linkpb.FoundingList, v snapshot) *linkpb.FoundingAnswer {
 	l := readList(m, b.cfg.Expect)
 	if l == nil || b.cfg.Forwarder || !b.expects(l) {
-		return b.refuseLocked()
+		a := b.refuseLocked()
+		a.Reason = b.mismatch(m)
+		return a
 	}
 	if b.rec.belongs() {
 		return b.refuseLocked()

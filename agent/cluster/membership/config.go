@@ -52,6 +52,8 @@ type Member struct {
 	ClusterID string
 	// Forwarder is true if the agent is configured never to vote.
 	Forwarder bool
+	// Expect is the agent's --expect, or 0 if unknown. It is used only in messages.
+	Expect int
 	// NoRaft: the agent says that it runs no Raft server now. Agents of 0.2.0 never say so.
 	NoRaft bool
 	// Dead: gossip does not reach the agent any more.

@@ -14,6 +14,8 @@ type attempt struct {
 	// giveUp is the deadline for all first voters to agree. yield is when this agent backs
 	// off for a competing agent with a lower name, or zero if there is none.
 	giveUp, yield time.Time
+	// refusals says who did not agree in the last round, and why.
+	refusals []string
 }
 
 // findCluster is the step for an agent that has agreed to no bootstrap attempt. It joins
@@ -109,10 +111,10 @@ func (b *Bootstrap) chooseMembers(v snapshot, now time.Time) choice {
 	}
 	if len(v.candidates) < b.cfg.Expect {
 		detail := fmt.Sprintf(", found %d of %d voters:", len(v.candidates), b.cfg.Expect)
-		return choice{why: "waiting for more agents", detail: detail, of: append(names(v.candidates), b.misnamed(v)...), wait: warnInterval}
+		return choice{why: "waiting for more agents", detail: detail, of: append(names(v.candidates), b.settingsHints(v)...), wait: warnInterval}
 	}
 	if lowest := v.candidates[0]; lowest.Name != b.cfg.Name {
-		return choice{why: "waiting for another agent to start the cluster:", of: []string{lowest.Name}, wait: warnInterval}
+		return choice{why: "waiting for another agent to start the cluster:", of: append([]string{lowest.Name}, b.settingsHints(v)...), wait: warnInterval}
 	}
 	list, wait := make([]peer, 0, b.cfg.Expect), warnInterval
 	for _, p := range v.candidates {
@@ -125,7 +127,11 @@ func (b *Bootstrap) chooseMembers(v snapshot, now time.Time) choice {
 		}
 	}
 	if len(list) < b.cfg.Expect {
-		return choice{why: "waiting before asking again the agents that did not agree; so far there are", of: names(list), wait: wait}
+		of := names(list)
+		for _, why := range b.attempt.refusals {
+			of = append(of, "("+why+")")
+		}
+		return choice{why: "waiting before asking again the agents that did not agree; so far there are", of: of, wait: wait}
 	}
 	return choice{list: list}
 }
@@ -227,13 +233,14 @@ func refusal(r reply) string {
 	case r.answer.GetReason() != "":
 		return fmt.Sprintf("%.*s", reasonLengthMax, r.answer.GetReason())
 	}
-	return "it may not vote, or has another --expect or --initial"
+	return "it may not vote, or has another --expect or --initial" // agents before 0.9.0 do not say which
 }
 
 // keepOrAbandon retries or abandons a bootstrap attempt after a round in which not all
 // agents agreed.
 func (b *Bootstrap) keepOrAbandon(ctx context.Context, l *list, v snapshot, t promises) time.Duration {
 	b.setDoing("starting the cluster, but not all agents have agreed:", t.why...)
+	b.attempt.refusals = t.why
 	now := time.Now()
 	if b.hasRival(t.rival) && b.attempt.yield.IsZero() {
 		b.attempt.yield = now.Add(b.jitter(roundPause))

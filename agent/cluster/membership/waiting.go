@@ -29,7 +29,7 @@ func (b *Bootstrap) logWaiting(v snapshot) {
 	if n.detail == "" && len(n.of) > 0 {
 		attrs = append(attrs, "of", n.of)
 	}
-	if why := b.misnamed(v); len(why) > 0 {
+	if why := b.settingsHints(v); len(why) > 0 {
 		attrs = append(attrs, "hint", strings.Join(why, " "))
 	}
 	b.log.Info(n.doing, attrs...)

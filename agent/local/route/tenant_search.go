@@ -182,7 +182,7 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 	case w == nil:
 		s.unreached++
 		if s.unreached >= len(s.cfg.Join) {
-			detail = cmp.Or(s.unresolved, "cannot reach the servers: "+a.err.Error())
+			detail = cmp.Or(s.unresolved, "cannot reach the servers: "+a.err.Error()+portAdvice(a.address))
 		} else if s.refused > 0 {
 			break // one dead server does not outweigh a refusal by the others
 		}
@@ -208,6 +208,14 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 		return w.LeaderAddress
 	}
 	return ""
+}
+
+// portAdvice returns advice if address has the default gossip or peer port, and otherwise "".
+func portAdvice(address string) string {
+	if _, port, _ := net.SplitHostPort(address); port != "7946" && port != "7950" {
+		return ""
+	}
+	return "; a tenant's --join takes the servers' port for tenants (7953 if you give none), not their gossip or peer port"
 }
 
 func (s *tenantSearch) noteNoQuorum(detail string) {

@@ -1,0 +1,41 @@
+package membership
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// settingsHints names the mistakes in --initial and --expect that gossip shows.
+func (b *Bootstrap) settingsHints(v snapshot) []string {
+	var others []string
+	for _, m := range v.members {
+		if m.Expect != 0 && m.Expect != b.cfg.Expect && !m.Forwarder && !b.cfg.Forwarder && !b.isSelf(m) {
+			others = append(others, fmt.Sprintf("(--expect is %d on %s, but %d on %s: %s)", m.Expect, m.Name, b.cfg.Expect, b.cfg.Name, sameEverywhere))
+		}
+	}
+	slices.Sort(others)
+	return append(b.misnamed(v), firstOf(others)...)
+}
+
+const sameEverywhere = "it must be the same on every agent"
+
+// mismatch says why this agent does not accept a list of first voters. The founder shows the text
+// after this agent's name.
+func (b *Bootstrap) mismatch(l *linkpb.FoundingList) string {
+	var listed []string
+	for _, m := range l.GetMembers() {
+		listed = append(listed, m.GetName())
+	}
+	switch {
+	case b.cfg.Forwarder:
+		return "it may not vote, since its --role is forwarder"
+	case len(listed) != b.cfg.Expect:
+		return fmt.Sprintf("--expect is %d there, but %d here: %s", b.cfg.Expect, len(listed), sameEverywhere)
+	case slices.ContainsFunc(listed, func(name string) bool { return !b.allowed(name) }):
+		return fmt.Sprintf("--initial is %s there, but the first voters here are %s: %s", strings.Join(b.cfg.Initial, ","), strings.Join(listed, ","), sameEverywhere)
+	}
+	return "the list of first voters is invalid, or has another name or server id for it"
+}

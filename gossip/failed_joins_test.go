@@ -1,0 +1,49 @@
+package gossip
+
+import (
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestFailedJoinIsExplained(t *testing.T) {
+	const hint = "--join takes the other agent's gossip port (7946 if you give none)"
+	const peerPort = "the last join of 10.0.0.3:7950 failed (no luck); " + hint + ", not the peer port that status lists"
+	for join, want := range map[string]string{
+		"10.0.0.2":               "the last join of 10.0.0.2:7946 failed (no luck); " + hint,
+		"10.0.0.3:7950":          peerPort,
+		"10.0.0.2 10.0.0.3:7950": peerPort,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg, log := DefaultConfig(), new(journal)
+			cfg.Name, cfg.Incarnation, cfg.Bind, cfg.PeerAddress = "a", 42, "10.0.0.1", "10.0.0.1:7950"
+			cfg.Join, cfg.Log = strings.Fields(join), log.logger()
+			pool, err := New(cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var repaired atomic.Bool
+			go newJoiner(pool, func(string) error {
+				if repaired.Load() {
+					return nil
+				}
+				return errors.New("no luck")
+			}).run(t.Context())
+			time.Sleep(time.Second)
+			if got := pool.JoinProblem(); got != want {
+				t.Errorf("--join %s: got %q, want %q", join, got, want)
+			}
+			if n := log.count("level=WARN", hint); n != 1 {
+				t.Errorf("--join %s: %d warnings name the gossip port, want 1", join, n)
+			}
+			repaired.Store(true)
+			time.Sleep(time.Minute)
+			if got := pool.JoinProblem(); got != "" {
+				t.Errorf("--join %s: got %q after a successful join", join, got)
+			}
+		})
+	}
+}
