@@ -15,7 +15,12 @@ func (t *waitTrial) timeOut() {
 	all := t.calls.direct
 	t.queue(all) // opens the sessions, which can take long on a busy host
 	t.release()
-	t.expectOutcome(all, "ok")
+	t.awaitEach(all, "ends", t.hasEnded)
+	for _, name := range all {
+		if got := t.nextOutcome(name); got != "ok" {
+			t.Fatalf("%s: %q without a limit", name, got)
+		}
+	}
 
 	t.hold(all)
 	t.call(all, short)
