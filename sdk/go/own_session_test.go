@@ -11,6 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
@@ -122,6 +125,23 @@ func TestASessionThatExpiresWhileItIsOpenedIsOpenedAgain(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestAWaitAtTheAdminSocketWarnsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := new(logBook)
+		c, _ := NewClient(WithLogger(log.logger()), WithClock(newHost().now), WithDialer(func(context.Context) (Stream, error) {
+			return nil, withSocketHint(status.Error(codes.Unimplemented, "unknown service raftlock.v1.RaftLock"))
+		}))
+		defer func() { _ = c.Close() }()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := c.Lock(ctx, "a")
+		synctest.Wait()
+		if !strings.Contains(err.Error(), "admin socket") || strings.Count(log.String(), "cannot open a session") != 1 {
+			t.Errorf("the error is %q, and the log has:\n%s", err, log)
+		}
+	})
 }
 
 // Queued describes the request in which the time ran out.

@@ -56,6 +56,15 @@ def test_a_timeout_blames_a_waiting_writer(client, terms):
             client.lock(name, timeout=0, permits=1)
 
 
+@pytest.mark.usefixtures("patient")
+def test_errors_name_the_admin_socket(agent):
+    with raftlock.Client(agent.directory / "admin.sock") as wrong:
+        with pytest.raises(raftlock.UnsupportedError, match="this is the admin socket"):
+            wrong.get("a")
+        with pytest.raises(raftlock.WaitTimeout, match="this is the admin socket"):
+            wrong.lock("a", timeout=0)
+
+
 @pytest.mark.parametrize("end", ["deadline", "gone", "release"])
 def test_a_loss_says_who_revoked_the_lock(end):
     with story() as c:
