@@ -55,7 +55,7 @@ func TestJobUsesUpTheLimitOnProcesses(t *testing.T) {
 			}
 			defer self.Close()
 			// The subshell exits when it cannot fork, and the last sleep takes its place.
-			const job = `(while sleep 60 & do :; done) 2>/dev/null; sleep 60 & echo full; wait`
+			const job = `sleep 60 | cat & (while sleep 60 & do :; done) 2>/dev/null; sleep 60 & echo full; wait`
 			p := prepare(t, nil)
 			p.cmd.Path, p.cmd.ExtraFiles = "/bin/bash", []*os.File{self}
 			p.cmd.Args = []string{"bash", "-c", `ulimit -u 50; exec -a raftlock /proc/self/fd/3 --socket "$0" run a -- sh -c "$1"`, socket, job}

@@ -36,6 +36,10 @@ func (t thread) children() (pids []int, ok bool) {
 	return pids, ok
 }
 
+// isProcess reports whether an id from a list of children is a process, and not one of its other threads.
+// gVisor lists those too, and a signal to any of them goes to the whole process.
+func isProcess(id int) bool { return unix.Tgkill(id, id, 0) != unix.ESRCH }
+
 // childrenOf returns the children of all threads of a process.
 func childrenOf(parent int) (pids []int) {
 	for _, t := range threadsOf(parent) {

@@ -115,6 +115,8 @@ type family struct {
 	// inherited are the descendants that this process had at its start, from a shell that ran
 	// it with exec. They and their own descendants are never signalled.
 	inherited []descendant
+	// pipesClosed is closed when the goroutines that holdPipes last started have ended.
+	pipesClosed chan struct{}
 }
 
 func newFamily() (*family, error) {

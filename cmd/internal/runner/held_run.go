@@ -51,6 +51,9 @@ type heldRun struct {
 	alarmAt time.Duration // when the runner kills the job
 	endedAt time.Duration // when the command's own process ended, or never
 
+	stopTook     time.Duration // how long stop needed to signal the job
+	starvedUntil time.Duration // until when this process counts as short of CPU time
+
 	cause              error          // why the command was stopped; nil if it was not
 	interruptedBy      syscall.Signal // the last termination signal that the runner got
 	interruptedAt      time.Duration  // when it did
@@ -118,8 +121,12 @@ func (h *heldRun) supervise(exits <-chan os.Signal) error {
 		if err != nil {
 			return err
 		}
+		due := clock() + pause
 		select {
 		case <-time.After(pause):
+			if now := clock(); now-due > starvedAfter(h.alarmAt-now) {
+				h.starvedUntil = now + starvedFor
+			}
 		case <-exits:
 		case o, alive := <-orders:
 			if !alive {
@@ -147,6 +154,9 @@ func (h *heldRun) obey(o order) {
 	if ends(o.Arrived) {
 		h.interruptedBy, h.interruptedAt = o.Arrived, clock()
 	}
+	if ends(o.Forward) && !o.SentToGroup && !h.cfg.SingleChild {
+		defer h.holdPipes(h.job.inGroup)()
+	}
 	if o.Forward != 0 {
 		h.job.forward(o.Forward, o.SentToGroup, h.cfg.SingleChild, h.interruptedAt)
 	}
@@ -167,8 +177,7 @@ func (h *heldRun) checkTimes() (time.Duration, error) {
 		}
 	}
 	if now >= h.killAt {
-		h.killed = true
-		left := h.job.kill(h.mustEnd)
+		left := h.kill()
 		h.moveAlarm()
 		if late := now >= h.killAt+killTimeout; late && !h.lock.Valid() {
 			return 0, fmt.Errorf("%w; they run without the lock", unkillableError(left))
@@ -253,20 +262,48 @@ func (h *heldRun) stop(cause error, killAt time.Duration) {
 		h.cause, h.endDaemons = cause, true
 		clear(h.job.terminated) // a SIGTERM that was forwarded earlier has not ended the command
 	}
+	began := clock()
 	var left []descendant
 	if h.cfg.SingleChild && !h.job.ended {
 		h.job.terminateCommand()
 		h.othersDue = true
 	} else {
-		left = h.job.terminate(h.mustEnd)
+		left = h.terminate(h.mustEnd)
 	}
+	h.stopTook = clock() - began
 	switch {
 	case h.job.ended && len(left) > 0:
-		h.printMessage("%q: %v; stopping the processes that the command left running (%s); check for unfinished work, and make the command wait for them",
+		h.printMessage("%q: %v; stopping the processes that the command left running (%s); check for unfinished work, and make the command wait for them, or start them with setsid to let them go on without the lock",
 			h.cfg.Lock, cause, idsOf(left))
 	case !h.job.ended && cause != errTooLong: // --hold-at-most is reported once, at the end
 		h.printMessage("%q: %v; stopping the command", h.cfg.Lock, cause)
 	}
+}
+
+// holdPipes holds the job's pipes for a signal that asks it to end. It takes little of the time that the job
+// has until SIGKILL.
+func (h *heldRun) holdPipes(chosen func(descendant) bool) (release func()) {
+	now := clock()
+	if h.killed || now < h.starvedUntil {
+		return func() {}
+	}
+	return h.job.holdPipes(chosen, now+min(pipeTime(h.alarmAt-now), max((h.killAt-now)/4, pipeTimeUrgent)))
+}
+
+// terminate sends SIGTERM to the chosen processes that have not had it, and returns all chosen ones.
+func (h *heldRun) terminate(chosen func(descendant) bool) []descendant {
+	defer h.holdPipes(chosen)()
+	return h.job.terminate(chosen)
+}
+
+// kill sends SIGKILL to the processes that must end, and returns them. The first call holds their pipes,
+// unless this process is starved, is late already, or was slow to send SIGTERM.
+func (h *heldRun) kill() []descendant {
+	if limit := pipeTime(h.alarmAt - h.killAt); !h.killed && h.stopTook < limit && clock() >= h.starvedUntil {
+		defer h.job.holdPipes(h.mustEnd, h.killAt+limit)()
+	}
+	h.killed = true
+	return h.job.kill(h.mustEnd)
 }
 
 // mustEnd reports whether a process of the job has to end before the lock is released.
@@ -287,11 +324,11 @@ func (h *heldRun) leftoversGone() bool {
 		// Send SIGTERM only to processes that missed or ignore the first signal: a second signal could
 		// interrupt a clean-up.
 		by := cmp.Or(h.interruptedBy, h.job.status.Signal())
-		h.job.terminate(func(d descendant) bool { return !h.job.inGroup(d) || d.ignores(by) })
+		h.terminate(func(d descendant) bool { return !h.job.inGroup(d) || d.ignores(by) })
 	}
 	if h.othersDue {
 		h.othersDue = false
-		h.job.terminate(everybody)
+		h.terminate(everybody)
 	}
 	if h.endDaemons || now-h.endedAt < daemonsAfter {
 		return false

@@ -73,7 +73,7 @@ func supervise(ctx context.Context, cfg *Config) (Outcome, error) {
 	goroutines.Go(func() {
 		if _, err := w.alarm.Read(make([]byte, 8)); err == nil {
 			close(late)
-			_ = w.process.Kill() // unblocks Decode below
+			w.kill() // unblocks Decode below
 		}
 	})
 	reserveThreads()
@@ -176,6 +176,15 @@ type wardenProcess struct {
 	// the warden has not killed the job in time. Unlike Go's timers, it keeps counting while the
 	// host is suspended.
 	alarm *os.File
+}
+
+// kill kills the warden, and ends the line after the reports that it has sent. Its death alone may not end the
+// line, because a thread that is blocked in holdPipes lives until the job is killed.
+func (w *wardenProcess) kill() {
+	_ = w.process.Kill()
+	if raw, err := w.line.file.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_RD) })
+	}
 }
 
 // startWarden starts the child that holds the lock. The child inherits the socket pair's end and

@@ -18,6 +18,7 @@ type search struct {
 	visit    func(descendant) // called as soon as a member is found
 	ours     bool             // see procIsOurs
 	hasLists bool             // the kernel has CONFIG_PROC_CHILDREN
+	deadline time.Duration    // when to stop following the lists
 
 	found []descendant     // parents first
 	seen  map[int]bool     // this process, the members, and their zombies
@@ -31,18 +32,21 @@ const rereadsMax = 4
 //
 // A list can skip a child if an earlier one is reaped while it is read, and an orphan can move to a
 // list that was read already. Both change a list, so the lists are read until they stay the same.
-func (f *family) search(visit func(descendant)) *search {
-	s := &search{family: f, visit: visit, ours: procIsOurs(), seen: map[int]bool{f.self.pid: true}, lists: map[thread][]int{}}
+func (f *family) search(visit func(descendant)) *search { return f.searchUntil(never, visit) }
+
+// searchUntil is a search that gives up at the deadline.
+func (f *family) searchUntil(deadline time.Duration, visit func(descendant)) *search {
+	s := &search{family: f, visit: visit, deadline: deadline, ours: procIsOurs(), seen: map[int]bool{f.self.pid: true}, lists: map[thread][]int{}}
 	_, s.hasLists = thread{f.self.pid, f.self.pid}.children()
 	s.addChildren(f.self.pid, s.readLists(f.self.pid))
 	for range rereadsMax {
-		if !s.reread() {
+		if s.expired() || !s.reread() {
 			break
 		}
 	}
 	if !s.hasLists {
 		s.addCommand()
-		s.scan(never)
+		s.scan(deadline)
 	}
 	if len(s.found) == 0 && f.command != 0 { // hidden, in the /proc of another PID namespace
 		if d, ok := f.describeHidden(f.command, f.self.pid); ok {
@@ -52,6 +56,8 @@ func (f *family) search(visit func(descendant)) *search {
 	}
 	return s
 }
+
+func (s *search) expired() bool { return s.deadline != never && clock() >= s.deadline }
 
 // addCommand adds the command, which is known without any list.
 func (s *search) addCommand() {
@@ -85,7 +91,10 @@ func (s *search) reread() (changed bool) {
 
 func (s *search) addChildren(parent int, children []int) {
 	for _, pid := range children {
-		if s.seen[pid] {
+		if s.expired() {
+			return
+		}
+		if s.seen[pid] || (s.ours && !isProcess(pid)) {
 			continue
 		}
 		d, ok := readStat(strconv.Itoa(pid))

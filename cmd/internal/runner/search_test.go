@@ -109,7 +109,7 @@ func TestSearchSparesAProcessThatReusedAListedPID(t *testing.T) {
 func TestScanBelowAHiddenProcessEndsAtItsDeadline(t *testing.T) {
 	f, child, _, _ := startFamily(t, "sleep 60 & echo $!; wait")
 	s := &search{
-		family: &family{}, visit: func(descendant) {}, hasLists: true, lists: map[thread][]int{},
+		family: &family{}, visit: func(descendant) {}, hasLists: true, deadline: never, lists: map[thread][]int{},
 		found: []descendant{{pid: f.self.pid, hidden: true}}, seen: map[int]bool{f.self.pid: true},
 	}
 	if s.scanBelowHidden(everybody, clock()); len(s.found) != 1 {
@@ -117,5 +117,30 @@ func TestScanBelowAHiddenProcessEndsAtItsDeadline(t *testing.T) {
 	}
 	if s.scanBelowHidden(everybody, never); len(s.found) != 2 || !hasPID(s.found, child) {
 		t.Errorf("found %+v, want the child %d", s.found, child)
+	}
+}
+
+// gVisor's lists of children have all threads of each child.
+func TestSearchCountsAProcessOnceIfItsThreadsAreListed(t *testing.T) {
+	var listed []int
+	for _, thread := range slices.Backward(threadsOf(os.Getpid())) {
+		listed = append(listed, thread.id)
+	}
+	s := &search{
+		family: &family{}, visit: func(descendant) {}, ours: true, deadline: never,
+		lists: map[thread][]int{}, seen: map[int]bool{os.Getppid(): true},
+	}
+	s.addChildren(os.Getppid(), listed)
+	for _, id := range listed {
+		if found := hasPID(s.found, id); found != (id == os.Getpid()) {
+			t.Errorf("thread %d of process %d: found is %v", id, os.Getpid(), found)
+		}
+	}
+}
+
+func TestSearchEndsAtItsDeadline(t *testing.T) {
+	f, _, _, _ := startFamily(t, "sleep 60 & echo $!; wait")
+	if s := f.searchUntil(clock(), func(descendant) {}); len(s.found) != 0 {
+		t.Errorf("found %+v", s.found)
 	}
 }
