@@ -139,6 +139,12 @@ func electLeader(r reader, s section) {
 	e := r.save(s)
 	first := r.start(e)
 	first.prints(e.output...)
+	// The second copy's steps take an hour, so it can begin another term only if a step ends with its term.
+	slow := strings.NewReplacer("time.Second", "time.Hour", "wait(1)", "wait(3600)", "sleep(1000", "sleep(3600000").Replace(e.source)
+	if slow == e.source {
+		r.t.Fatalf("the example has no step of one second:\n%s", e.source)
+	}
+	r.write(e.file, slow)
 	second := r.startWaiting(e, "planner")
 	first.Kill()
 	second.prints(e.output...)
@@ -148,6 +154,8 @@ func electLeader(r reader, s section) {
 	if leader := r.get("planner"); leader.Token != second.token() || leader.Metadata["value"] != "10.0.0.7:8080" {
 		r.t.Errorf("others see %+v, want the second leader's token and address", leader)
 	}
+	r.run(filepath.Join(bin, "raftlock"), "admin", "force-release", "planner")
+	second.prints(slices.Repeat(e.output, 2)...)
 }
 
 // A client gives out a token only while it holds the lock, so the leader's last line shows that it still did.
