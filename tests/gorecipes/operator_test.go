@@ -48,6 +48,22 @@ func TestControllerRuntimeRecipe(t *testing.T) {
 				s.Errorf("the shutdown was not graceful: the controller stopped after %v", worked)
 			}
 		},
+		"rolling update": func(s *site) {
+			// The old leader is not a replica, because all replicas here have the same host name as their identity.
+			old, err := s.agents["a"].Client.Lock(s.Context(), "my-operator")
+			must(s.T, err)
+			s.start("b")
+			s.logs("b", "Attempting to acquire")
+			began := time.Now()
+			s.until("the new replica waits", func() bool { return oneWaiter.MatchString(s.raftlock("b", "get", "--json", "my-operator")) })
+			took := time.Since(began)
+			s.Logf("the new replica queued after %v", took)
+			if took > 15*time.Second {
+				s.Error("it could not take over for more than 15 s")
+			}
+			must(s.T, old.Unlock(s.Context()))
+			s.turns(1)
+		},
 		"outage of a candidate": func(s *site) {
 			b := s.leadsWhileOtherWaits("b", "a")
 			s.outage()

@@ -24,7 +24,7 @@ func Example() {
 		Lock:          lock,
 		LeaseDuration: 15 * time.Second,
 		RenewDeadline: 10 * time.Second,
-		RetryPeriod:   2 * time.Second,
+		RetryPeriod:   250 * time.Millisecond,
 		Callbacks: leaderelection.LeaderCallbacks{
 			OnStartedLeading: func(ctx context.Context) { // ctx ends with the lock
 				token, err := lock.Token()

@@ -6,18 +6,19 @@
 //		Lock:          lock,
 //		LeaseDuration: 15 * time.Second,
 //		RenewDeadline: 10 * time.Second,
-//		RetryPeriod:   2 * time.Second,
+//		RetryPeriod:   250 * time.Millisecond,
 //		Callbacks:     callbacks, // exit in OnStoppedLeading
 //	})
 //
 // # With controller-runtime
 //
-// docs/controller-runtime.md has a whole program. It differs in two things:
+// docs/controller-runtime.md has a whole program. These are its main lines:
 //
 //	lock, leading := kubelock.New(context.Background(), client, nil, "my-operator", identity)
 //	context.AfterFunc(leading, func() { log.Fatal(context.Cause(leading)) })
 //	options.LeaderElection = true
 //	options.LeaderElectionResourceLockInterface = lock
+//	options.RetryPeriod = new(250 * time.Millisecond)
 //
 // Without LeaderElection, the manager ignores the lock, and every replica works.
 //
@@ -28,17 +29,21 @@
 // # What it promises
 //
 // New returns a context that ends as soon as the lock is lost or revoked. Without that context, an
-// elector notices a loss only at its next renewal, two seconds later by default. Run the elector
+// elector notices a loss only at its next renewal, up to a RetryPeriod later. Run the elector
 // with that context: then the context of OnStartedLeading ends at once too, and OnStoppedLeading is
 // called. Unless the process is paused, this happens before anybody else can lead. Stop the work
 // then.
 //
-// If a leader releases the lock or its process dies, the next candidate leads milliseconds later.
-// Candidates wait in the lock's queue instead of polling. A candidate leaves the queue only after
-// it has seen a new leader, for one RetryPeriod. A candidate without an agent or a quorum goes on
-// waiting, and says so in the elector's log.
+// If a leader releases the lock or its process dies, the next candidate in the lock's queue leads
+// milliseconds later. A candidate without an agent or a quorum goes on waiting, and says so in the
+// elector's log.
 //
 // # What it does not promise
+//
+// A candidate is not always in the queue. It sleeps for up to 2.2 retry periods if it finds a leader
+// at its start, and for up to 4.4 after it has seen the leader change. It cannot take over meanwhile,
+// which can leave a rolling update without a leader. So keep RetryPeriod short. That adds no load,
+// because neither a leader nor a candidate in the queue sends requests at that rate.
 //
 // A leader that was paused learns of the end of its term when it runs again. Only the fencing token
 // can stop its late writes: see Lock.Token.

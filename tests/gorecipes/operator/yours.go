@@ -17,7 +17,15 @@ import (
 	"github.com/raftlock/raftlock/tests/gorecipes/journal"
 )
 
-func yourOptions() ctrl.Options { return ctrl.Options{Metrics: server.Options{BindAddress: "0"}} }
+// yourOptions has the long times with which operators spare the API server.
+func yourOptions() ctrl.Options {
+	return ctrl.Options{
+		Metrics:       server.Options{BindAddress: "0"},
+		LeaseDuration: new(137 * time.Second),
+		RenewDeadline: new(107 * time.Second),
+		RetryPeriod:   new(26 * time.Second),
+	}
+}
 
 // addYourControllers adds a controller that always works and ignores its context, and a server that is slow to stop.
 func addYourControllers(mgr ctrl.Manager, _ *kubelock.Lock) error {
