@@ -140,8 +140,13 @@ func TestCombinedReadsThatHang(t *testing.T) {
 		t.Errorf("the request may take %v of 400 ms", got)
 	}
 	ctx, cancel = context.WithCancel(t.Context())
-	cancel()
-	if _, err := getBoth(t, c, ctx); !errors.Is(err, context.Canceled) {
+	defer cancel()
+	path = socketPath(t)
+	serveAgent(t, path, &reader{several: func(ctx context.Context, q *raftlockv1.GetSeveralRequest) (*raftlockv1.GetSeveralResponse, error) {
+		cancel()
+		return a.several(ctx, q)
+	}})
+	if _, err := getBoth(t, clientOf(t, path), ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled: %v", err)
 	}
 }

@@ -470,6 +470,9 @@ func (c *Client) Get(ctx context.Context, name string, opts ...ReadOption) (Lock
 }
 
 func (c *Client) get(ctx context.Context, req *raftlockv1.GetRequest) (resp *raftlockv1.GetResponse, err error) {
+	if err := c.checkContext(ctx); err != nil {
+		return nil, err
+	}
 	if c.combines(ctx, req) {
 		with := &c.linearizable
 		if req.Stale {

@@ -165,6 +165,9 @@ const (
 // read sends a request until it is answered or ctx ends. That is safe, because a read
 // changes nothing. doing describes the request in errors.
 func (c *Client) read(ctx context.Context, doing string, send func(context.Context, raftlockv1.RaftLockClient) error) error {
+	if err := c.checkContext(ctx); err != nil {
+		return fmt.Errorf("%s: %w", doing, err)
+	}
 	if err := c.untilAnswered(ctx, safeToRepeat, send); err != nil {
 		return fmt.Errorf("%s: %w", doing, err)
 	}
