@@ -54,7 +54,11 @@ func explainFlag(cmd *cobra.Command, err error) error {
 	if letters := unknown.GetSpecifiedShortnames(); letters != "" {
 		name, _, _ = strings.Cut(letters, "=") // pflag reads -dev as -d, -e and -v
 	}
-	if near := typed.Nearest(strings.ToLower(name), names(cmd.Flags(), nil)); near != "" {
+	name, known := strings.ReplaceAll(strings.ToLower(name), "_", "-"), names(cmd.Flags(), nil)
+	if ours := ourSettings(name, known, func(flag string) string { return "--" + flag }); ours != "" {
+		return fmt.Errorf("%w: %s", err, ours)
+	}
+	if near := typed.Nearest(name, known); near != "" {
 		return fmt.Errorf("%w: did you mean --%s?", err, near)
 	}
 	return err

@@ -126,7 +126,9 @@ func findMisspelt(s *pflag.FlagSet, env map[string]string) (remarks []string) {
 		if !ours || s.Lookup(flag) != nil || flag == "token" /* raftlock run sets it */ || isServiceVariable(name, value) {
 			continue
 		}
-		if near := typed.Nearest(flag, names(s, notInEnvironment)); near != "" {
+		if instead := ourSettings(flag, names(s, notInEnvironment), variable); instead != "" {
+			remarks = append(remarks, fmt.Sprintf("%s is ignored: no setting has this name. %s", name, instead))
+		} else if near := typed.Nearest(flag, names(s, notInEnvironment)); near != "" {
 			remarks = append(remarks, fmt.Sprintf("%s is ignored: no setting has this name. Did you mean %s?", name, variable(near)))
 		}
 	}

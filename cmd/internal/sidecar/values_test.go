@@ -208,3 +208,20 @@ func TestMisspeltVariables(t *testing.T) {
 		}
 	}
 }
+
+func TestUTF32IsNeverMisread(t *testing.T) {
+	saved := func(order binary.ByteOrder, text string) string {
+		raw, _ := binary.Append(nil, order, []rune(text))
+		return written(t, string(raw))
+	}
+	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+		for _, text := range []string{"\ufeffname: a\n", "\ufeff# Zürich\nname: a\n", "# ü\nname: a\n# ü\n", "name: grüße\n"} {
+			if code, _, errs := try(nil, saved(order, text), "config", "show"); code == 0 || !strings.Contains(errs, "is not UTF-8") {
+				t.Errorf("%q in %v: %d, %s", text, order, code, errs)
+			}
+		}
+	}
+	if got := values(t, nil, "--config", saved(binary.LittleEndian, "name: a\n"))["name"]; got != "a" {
+		t.Errorf("the form that 0.8.0 reads correctly gives the name %q", got)
+	}
+}
