@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/typed"
 )
 
 // A credential authenticates agents to each other. It is a key from the key file, or a certificate.
@@ -52,12 +54,12 @@ func keyCredential(id string, pair ed25519.PrivateKey) credential {
 // certificateCredential makes the credential of the PEM files --tls-cert, --tls-key and
 // --tls-ca. An expired certificate is no error: it can be renewed while the agent runs.
 func certificateCredential(files []string, peerName string) (*credential, error) {
-	own, err := tls.X509KeyPair([]byte(files[0]), []byte(files[1]))
+	own, err := tls.X509KeyPair([]byte(typed.Text(files[0])), []byte(typed.Text(files[1])))
 	if err != nil {
 		return nil, fmt.Errorf("--tls-cert or --tls-key: %w", err)
 	}
 	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM([]byte(files[2])) {
+	if !roots.AppendCertsFromPEM([]byte(typed.Text(files[2]))) {
 		return nil, errors.New("--tls-ca: the file has no certificate")
 	}
 	verifyAt := func(chain []*x509.Certificate, at time.Time) error {

@@ -243,3 +243,17 @@ func TestAKeyFileForEverybodyIsMentioned(t *testing.T) {
 		showsNothingOf(t, log.String(), linesOf(1))
 	}
 }
+
+// The PEM decoder silently skips a block that follows a byte order mark.
+func TestFirstAuthorityCountsAfterAByteOrderMark(t *testing.T) {
+	first, second := newAuthority(t), newAuthority(t)
+	cfg := second.with(t, "agents.example", time.Hour)
+	write(t, cfg.CA, "\ufeff"+first.pem()+second.pem())
+	peer := first.with(t, "agents.example", time.Hour)
+	write(t, peer.CA, first.pem()+second.pem())
+	c := connect(open(t, cfg), open(t, peer))
+	defer c.close()
+	if c.dialErr != nil {
+		t.Error(c.dialErr)
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"hash/crc32"
 	"io"
 	"strings"
+	"unicode/utf8"
 )
 
 // A line of the key file is the prefix, followed by the secret and its CRC-32 in base64url. The
@@ -83,6 +84,8 @@ func parse(file string) ([]clusterKey, error) {
 func decode(line string) ([]byte, error) {
 	encoded, isKey := strings.CutPrefix(line, prefix)
 	switch {
+	case strings.Contains(line, "\x00"), !utf8.ValidString(line):
+		return nil, errors.New("is not UTF-8: save the file as UTF-8")
 	case !isKey:
 		return nil, fmt.Errorf("is not a key: a key begins with %s, and a comment with #", prefix)
 	case len(line) != lineLength:

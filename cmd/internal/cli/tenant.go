@@ -44,6 +44,9 @@ hash to list in the servers' tenants file. If FILE exists, only prints its hash.
 			if token = bytes.TrimSpace(token); err == nil && len(token) == 0 {
 				err = fmt.Errorf("%s is empty: delete it, or give another name", args[0])
 			}
+			if bytes.IndexByte(token, 0) >= 0 {
+				err = fmt.Errorf("%s is not UTF-8: save the file as UTF-8", args[0])
+			}
 			return printHash(cmd, token, err)
 		},
 	}, &cobra.Command{
