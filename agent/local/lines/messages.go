@@ -15,8 +15,8 @@ import (
 
 const (
 	// protocol is the number in welcome. Protocol 2 added the op "change", and minimum times of more
-	// than a day.
-	protocol = 2
+	// than a day. Protocol 3 added "lost" and "cause" to "unlock".
+	protocol = 3
 	// numberMax is the largest integer that every JSON parser represents exactly.
 	numberMax = 1<<53 - 1
 	// requestBytesMax limits every message but hello. The longest valid message is under half this
@@ -73,6 +73,22 @@ type unlockMessage struct {
 	head
 	traced
 	Token uint64 `json:"token"`
+	Lost  bool   `json:"lost"`
+	Cause string `json:"cause"`
+}
+
+// causes has the values of "cause". Others count as unknown, because a refusal would end the session.
+var causes = map[string]api.HoldEnd{
+	"":             api.HoldEnd_HOLD_END_NOT_RENEWED,
+	"maximum_time": api.HoldEnd_HOLD_END_MAXIMUM_TIME,
+}
+
+func (m *unlockMessage) release() *api.Release {
+	r := &api.Release{Hold: m.ID, Token: m.Token, Lost: m.Lost}
+	if m.Lost {
+		r.Cause = causes[m.Cause]
+	}
+	return r
 }
 
 type changeMessage struct {

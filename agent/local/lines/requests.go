@@ -69,6 +69,7 @@ type lock struct {
 	hold     *api.Standing // nil until the lock is granted
 	token    uint64        // the fencing token, once sent to the client
 	unlocked bool
+	ended    api.HoldEnd // for the list that follows a resume
 	revoked  bool
 	asked    *reply // the last "asked" message that was sent
 	// timed is true if the request has a minimum time, or may have one because hello listed it.
@@ -194,9 +195,19 @@ func (c *conn) takeUnlock(line []byte) error {
 		c.cancel(m.ID)
 	default:
 		l.unlocked = true
-		c.push(&c.ends, &api.SessionRequest{Trace: m.trace(), Request: &api.SessionRequest_Release{Release: &api.Release{Hold: m.ID, Token: m.Token}}})
+		if !c.welcomed && !m.Lost && c.beforeResumedDeadline() {
+			l.ended = api.HoldEnd_HOLD_END_RELEASED
+		}
+		c.push(&c.ends, &api.SessionRequest{Trace: m.trace(), Request: &api.SessionRequest_Release{Release: m.release()}})
 	}
 	return nil
+}
+
+// beforeResumedDeadline reports whether the deadline in the client's hello is surely still ahead.
+func (c *conn) beforeResumedDeadline() bool {
+	const clientMargin = 50 * time.Millisecond // a client with a coarse clock gives up a little early
+	passed := c.cfg.Clock() - c.pinged.agent + clientMargin
+	return c.hello.Until != nil && c.pinged.client+longer*float64(passed.Milliseconds()) < *c.hello.Until
 }
 
 // takeChange queues the change of a hold's minimum time. An invalid field fails only the change.

@@ -63,8 +63,8 @@ func (c *conn) attached(a *api.Attached) {
 	}
 	list := &api.Reconcile{Next: c.hello.ID + 1}
 	for _, x := range c.hello.Locks {
-		if c.locks[x.ID] != nil {
-			list.Named = append(list.Named, &api.Belief{Seq: x.ID, Token: x.Token, Lock: x.Name})
+		if l := c.locks[x.ID]; l != nil {
+			list.Named = append(list.Named, &api.Belief{Seq: x.ID, Token: x.Token, Lock: x.Name, Ended: l.ended})
 		}
 	}
 	c.first = &api.SessionRequest{Request: &api.SessionRequest_Reconcile{Reconcile: list}}

@@ -21,6 +21,8 @@ export class Request {
   watched = false;
   unlockSent = false;
   unlockTrace?: TraceContext;
+  /** What the unlock of a lost hold tells the agent. */
+  loss?: { lost: true; cause?: 'maximum_time' };
   /** Why the wait or the hold is over. It is set once. */
   error?: RaftLockError;
   markDecided = () => {};

@@ -20,7 +20,7 @@ const MAX_IDLE = 16;
 const idle = new Map<Session, NodeJS.Timeout>();
 
 type Message =
-  | { op: 'welcome'; session?: string }
+  | { op: 'welcome'; protocol?: number; session?: string }
   | { op: 'valid'; until: number }
   | { op: 'reach' | 'bye'; reason: string; message?: string }
   | { op: 'waiting'; id: number; position: number; holder?: string }
@@ -41,6 +41,7 @@ export class Session {
   #timer?: NodeJS.Timeout;
   #redial?: NodeJS.Timeout;
   #key = '';
+  #protocol = 0; // of the last welcome
   #lastId = 0;
   #until = 0;
   #opened = false; // the session was welcomed
@@ -97,6 +98,7 @@ export class Session {
     if (now >= end && !hold.error) {
       const maximum = `it was held for the ${hold.holdAtMostMs} ms of holdAtMostMs, its maximum time`;
       this.#lose(hold, end === hold.limit ? maximum : end === hold.frozen ? hold.whyRevoked : this.#notRenewed());
+      hold.loss = { lost: true, cause: end === hold.limit ? 'maximum_time' : undefined };
       this.#unlock(hold);
     }
     return hold.error ? 0 : end - now;
@@ -120,7 +122,10 @@ export class Session {
   /** Follows beginClose. */
   async close(): Promise<void> {
     this.#closed = true;
-    for (const request of this.#requests.values()) request.end('LOST', `lost: ${CLOSED}`); // duty 9
+    for (const request of this.#requests.values()) {
+      if (request.token) this.remainingMs(request); // if its deadline has passed, that is the cause
+      request.end('LOST', `lost: ${CLOSED}`); // duty 9
+    }
     if (this.#ready || this.#requests.size > 0) {
       this.#send({ op: 'close' });
       const ended = new Promise<void>((resolve) => {
@@ -196,9 +201,11 @@ export class Session {
     const requests = [...this.#requests.values()];
     const locks = requests.map(({ id, name, token }) => ({ id, name, token }));
     const times = { ttl_ms: this.ttlMs, now: clock() - CLOCK_STEP_MS, until: this.#until };
+    this.#socket?.cork(); // the agent must know of the unlocks when it finds their holds gone
     this.#send({ op: 'hello', id: ++this.#lastId, key: this.#key, ...times, locks });
     for (const request of requests) if (request.unlockSent) this.#unlock(request);
     if (this.#closed) this.#send({ op: 'close' });
+    this.#socket?.uncork();
     this.#tick();
   }
 
@@ -254,6 +261,7 @@ export class Session {
   #receive(message: Message): void {
     if (message.op === 'welcome') {
       this.#opened = this.#ready = true;
+      this.#protocol = message.protocol ?? 1;
       this.id = message.session;
       this.trouble = '';
       for (const request of this.#unsent) {
@@ -347,7 +355,8 @@ export class Session {
 
   #unlock(request: Request): void {
     request.unlockSent = true;
-    this.#send({ ...request.unlockTrace, op: 'unlock', id: request.id, token: request.token });
+    const loss = this.#ready && this.#protocol >= 3 ? request.loss : undefined; // an older agent would refuse it
+    this.#send({ ...request.unlockTrace, ...loss, op: 'unlock', id: request.id, token: request.token });
   }
 
   #send(message: object): void {

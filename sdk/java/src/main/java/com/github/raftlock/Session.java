@@ -201,6 +201,8 @@ final class Session {
         this,
         () -> {
           beginClose();
+          long now = clock.millis();
+          locks.values().forEach(hold -> expire(hold, now)); // those were lost before the close
           closed = true;
           locks.values().forEach(lock -> lock.end("CLOSED", CLOSED)); // before the agent (duty 9)
           wake();
@@ -401,6 +403,7 @@ final class Session {
     } else if (hold.token == 0) {
       // The grant is too late to be safe. The caller asks again when it is gone.
     } else if (end == hold.limit) {
+      hold.reachedLimit = true;
       hold.end("LOST", "holdAtMost has passed, which is its maximum time");
     } else if (end == hold.frozen) {
       hold.end("LOST", REVOKED);
@@ -455,6 +458,13 @@ final class Session {
   private void sendUnlock(Request lock) {
     Map<String, Object> message = new HashMap<>(lock.releaseTrace);
     message.putAll(Map.of("op", "unlock", "id", lock.id, "token", lock.token));
+    boolean lost = "LOST".equals(lock.endReason) && !closed;
+    if (lost && ready && protocol >= 3) { // an older agent would refuse these fields
+      message.put("lost", true);
+      if (lock.reachedLimit) {
+        message.put("cause", "maximum_time");
+      }
+    }
     connection.send(message);
   }
 

@@ -119,6 +119,23 @@ class SessionTest {
   }
 
   @Test
+  void unlockTellsOfLossOnlyAfterWelcomeThatAllowsIt() throws Exception {
+    LockOptions brief = new LockOptions().holdAtMost(Duration.ofSeconds(1));
+    hold(3, brief);
+    pass(2000);
+    assertEquals("maximum_time", expect("unlock").text("cause", ""));
+    peer.close();
+    awaitPause();
+    accept(2); // the agent was downgraded
+    assertEquals("", expect("unlock").text("cause", ""));
+    Future<Lock> call = threads.submit(() -> client.lock("b", brief));
+    say("{'op':'held','id':" + expect("lock").number("id") + ",'token':8}");
+    call.get();
+    pass(2000);
+    assertEquals("", expect("unlock").text("cause", ""));
+  }
+
+  @Test
   void refusedExtensionOfShedLockIsLogged() throws Exception {
     var task = new LockConfiguration(Instant.now(), "a", HOUR, Duration.ZERO);
     var call = threads.submit(() -> new RaftLockProvider(client).lock(task).orElseThrow());

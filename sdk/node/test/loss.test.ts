@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict';
+import net from 'node:net';
+import { createInterface } from 'node:readline';
+import { test } from 'node:test';
+import { Client } from 'raftlock';
+import { HOUR, until, warningsOf } from './support.js';
+
+test('an unlock says "lost" only after a welcome on its connection that allows it', async (t) => {
+  warningsOf(t);
+  const socket = `/tmp/raftlock-loss-${process.pid}.sock`;
+  const unlocks: string[] = [];
+  // The agent is downgraded before it answers the first unlock.
+  const agent = net.createServer((peer) =>
+    createInterface({ input: peer.on('error', () => {}) }).on('line', (line) => {
+      const { op, id, lost, cause } = JSON.parse(line);
+      const say = (message: object) => peer.write(`${JSON.stringify(message)}\n`);
+      if (op === 'hello') {
+        say({ op: 'welcome', protocol: id === 1 ? 3 : 2 });
+        say({ op: 'valid', until: HOUR });
+      }
+      if (op === 'lock') say({ op: 'held', id, token: id });
+      if (op === 'unlock' && unlocks.push(`${lost} ${cause}`) === 1) peer.end();
+      if (op === 'close') say({ op: 'bye', reason: 'OK' });
+    }),
+  );
+  t.after(() => agent.close());
+  agent.listen(socket);
+  await using client = new Client({ socket, ttlMs: HOUR });
+  (await client.lock('a')).extend(1);
+  await until(() => unlocks.length === 2);
+  (await client.lock('b')).extend(1);
+  await until(() => unlocks.length === 3);
+  assert.deepEqual(unlocks, ['true maximum_time', 'undefined undefined', 'undefined undefined']);
+});
