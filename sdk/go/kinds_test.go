@@ -312,7 +312,7 @@ func TestCloseWhileReconcilingKeepsTheMinimumTime(t *testing.T) {
 		if err := s.Close(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if kinds := f.sent(); !slices.Equal(kinds, []string{"open", "take", "resume", "reconcile", "end"}) {
+		if kinds := f.sent(); !slices.Equal(kinds, []string{"open", "take", "resume", "reconcile", "release", "end"}) {
 			t.Errorf("sent %v", kinds)
 		}
 	})

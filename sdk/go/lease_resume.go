@@ -119,7 +119,7 @@ const listPartMax = 4096
 // (sequence numbers from Reconcile.Next on) are not affected. A long list is split into several
 // messages if the agent supports that.
 func (s *Session) reconcile(longLists bool) (queue []outgoing) {
-	var named []*raftlockv1.Belief
+	named := slices.Clone(s.last.listed)
 	for seq, r := range s.unanswered {
 		b := &raftlockv1.Belief{Seq: seq}
 		if r.acquire {
@@ -127,14 +127,14 @@ func (s *Session) reconcile(longLists bool) (queue []outgoing) {
 		}
 		named = append(named, b)
 	}
-	for seq, l := range s.locks {
+	for _, l := range s.locks {
 		if l.state != lockRequested {
-			named = append(named, &raftlockv1.Belief{Seq: seq, Token: l.token, Lock: l.name})
+			named = append(named, l.belief())
 		}
 	}
 	for seq, g := range s.giveBacks {
 		if g.lock != "" {
-			named = append(named, &raftlockv1.Belief{Seq: seq, Lock: g.lock})
+			named = append(named, &raftlockv1.Belief{Seq: seq, Token: g.token, Lock: g.lock, Ended: g.cause})
 		}
 	}
 	slices.SortFunc(named, func(a, b *raftlockv1.Belief) int { return cmp.Compare(a.Seq, b.Seq) })
@@ -152,6 +152,15 @@ func (s *Session) reconcile(longLists bool) (queue []outgoing) {
 	}
 	add(&raftlockv1.Reconcile{Next: next, Named: named})
 	return queue
+}
+
+// belief returns the entry of a wait or a hold in a Reconcile.
+func (l *Lock) belief() *raftlockv1.Belief {
+	b := &raftlockv1.Belief{Seq: l.seq, Token: l.token, Lock: l.name}
+	if l.state == lockReleasing {
+		b.Ended = raftlockv1.HoldEnd_HOLD_END_RELEASED
+	}
+	return b
 }
 
 // handleReconciled handles the answer to Reconcile: the cluster's status of each listed entry. An
@@ -185,6 +194,7 @@ func (s *Session) handleReconciled(r *raftlockv1.Reconciled, now time.Duration) 
 	}
 	s.named = nil
 	s.sendAll()
+	s.queue = slices.Insert(s.queue, 0, s.last.releases...)
 }
 
 // notInCluster ends a lock or a wait that Reconcile listed and the answer omitted.

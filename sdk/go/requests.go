@@ -32,9 +32,10 @@ type giveBack struct {
 	// release, if not nil, is completed when the cluster confirms the cancel. Unlock waits for it
 	// after Discard.
 	release *request
-	// lock is the lock's name, set only if the cancelled acquire has a minimum time (WithHoldAtLeast).
-	// Reconcile must list that acquire, or the cluster would keep the lock taken for the minimum time.
-	lock string
+	// lock is the lock's name, if Reconcile must list the acquire. Otherwise a cancelled one would stay taken for
+	// its minimum time (WithHoldAtLeast), and a restarted agent could not record one that is lost with a good lease.
+	lock  string
+	cause raftlockv1.HoldEnd // why the lock is lost
 }
 
 // outgoing is a message in the queue of the current stream.
@@ -119,7 +120,7 @@ func undo(l *Lock) *giveBack {
 func (g *giveBack) message() *message {
 	if g.token != 0 {
 		return &message{Request: &raftlockv1.SessionRequest_Release{
-			Release: &raftlockv1.Release{Hold: g.seq, Token: g.token, Lost: true}}}
+			Release: &raftlockv1.Release{Hold: g.seq, Token: g.token, Lost: true, Cause: g.cause}}}
 	}
 	return &message{Request: &raftlockv1.SessionRequest_Cancel{Cancel: &raftlockv1.Cancel{Target: g.seq}}}
 }
@@ -156,7 +157,7 @@ func (s *Session) sendAll() {
 	}
 	if s.closing {
 		s.queue = append(s.queue, outgoing{message: &message{
-			Request: &raftlockv1.SessionRequest_End{End: &raftlockv1.End{}}}})
+			Request: &raftlockv1.SessionRequest_End{End: &raftlockv1.End{Killed: s.last.killed}}}})
 		signal(s.wakeSender)
 		return
 	}

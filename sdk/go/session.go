@@ -17,6 +17,7 @@ import (
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/internal/backlog"
+	"github.com/raftlock/raftlock/internal/closing"
 	"github.com/raftlock/raftlock/internal/resumes"
 	"github.com/raftlock/raftlock/sdk/go/internal/managed"
 )
@@ -133,6 +134,7 @@ type Session struct {
 	queue []outgoing // to be sent on this stream
 
 	closing bool
+	last    lastHolds
 	refusal error // why the session cannot be used although it was opened
 	err     error // why the session has ended
 }
@@ -371,6 +373,7 @@ func (s *Session) Close(ctx context.Context) error {
 				s.startGiveBack(undo(l)) // else the unused lock stays taken for its minimum time
 			}
 		}
+		s.noteLastHolds(closing.CauseOf(ctx))
 		releases := s.unsentReleases()
 		s.closing = true
 		s.loseAll(refused(raftlockv1.Reason_REASON_SESSION_ENDED, "closed"))

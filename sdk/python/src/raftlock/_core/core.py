@@ -224,6 +224,7 @@ class Core:
         """Give up all locks and requests, and send End as soon as a stream is ready for it."""
         self.holds.lose_expired(self.clock())
         if self.err is None:
+            self.requests.note_last_holds()
             self._refuse_requests(SessionEndedError("closed"))
             if self.stream.phase is Phase.READY:
                 self._ready()

@@ -73,7 +73,8 @@ class Holds:
         return hold in self._seen_expired
 
     def _expire(self, hold: Hold, now: int) -> None:
-        self.lose_and_give_back(hold, self._why_expired(hold, now))
+        cause = pb.HOLD_END_MAXIMUM_TIME if hold.stop_at < hold.lease_end else pb.HOLD_END_NOT_RENEWED
+        self.lose_and_give_back(hold, self._why_expired(hold, now), cause)
         if hold.stop_at < hold.lease_end:
             self.lapses.discard(hold)  # its maximum time has ended, which is no outage
 
@@ -202,13 +203,13 @@ class Holds:
             self.newly_lost.append(hold)
             self._wake_watcher()
 
-    def lose_and_give_back(self, hold: Hold, err: BaseException) -> None:
+    def lose_and_give_back(self, hold: Hold, err: BaseException, cause: pb.HoldEnd | None = None) -> None:
         """Mark a hold as lost locally, and release it in the cluster, which may still record it.
 
         If the caller never got the handle, no work has begun: cancel the acquire instead, so that
         hold_at_least does not keep the lock taken.
         """
-        self._requests.give_back(hold.seq, token=hold.token if hold.handed_over else 0)
+        self._requests.give_back(hold.seq, token=hold.token if hold.handed_over else 0, cause=cause)
         self.lose(hold, err)
 
     def cancel_unused(self) -> None:
@@ -248,7 +249,8 @@ class Holds:
             return
         hold = self._requests.holds.get(seq)
         if hold is None:
-            ours = seq <= self._requests.last_seq
+            # A closing session has dropped its locks. Cancelling those would end their minimum times.
+            ours = seq <= self._requests.last_seq and self._requests.refusal is None
             if ours and state in (pb.Standing.STATE_WAITING, pb.Standing.STATE_HELD):
                 # No handle refers to this lock or wait any more, so cancel it.
                 self._requests.give_back(seq)

@@ -135,21 +135,30 @@ class GiveBack:
     stream, until the agent confirms that the lock or wait is gone.
     """
 
-    def __init__(self, seq: int, token: int = 0, unanswered: bool = False, named: str = "") -> None:
+    def __init__(
+        self,
+        seq: int,
+        token: int = 0,
+        unanswered: bool = False,
+        named: str = "",
+        cause: pb.HoldEnd | None = None,
+    ) -> None:
         self.seq = seq  # the sequence number of the acquire
         # Nonzero: release the lost lock that has this token. Zero: cancel the acquire.
         self.token = token
         # True while the acquire is unanswered. Its sequence number is acknowledged only after the answer, or
         # after the agent confirms the cancel.
         self.unanswered = unanswered
-        # The lock's name, set only when cancelling a hold_at_least acquire. Reconcile must list such a lock:
-        # an unlisted lock is released normally, and would stay taken for hold_at_least.
+        # The lock's name, if Reconcile must list it. Otherwise a cancelled lock would stay taken for
+        # hold_at_least, and a restarted agent could not record the end of hold_at_most.
         self.named = named
+        self.cause = cause  # why the lock is lost
         self.done = Event()  # set when the agent confirms that the lock or wait is gone
         self.stream = 0  # number of the last stream on which its message was sent
 
     def message(self) -> pb.SessionRequest:
         """Build the Release or Cancel message."""
         if self.token:
-            return pb.SessionRequest(release=pb.Release(hold=self.seq, token=self.token, lost=True))
+            release = pb.Release(hold=self.seq, token=self.token, lost=True, cause=self.cause)
+            return pb.SessionRequest(release=release)
         return pb.SessionRequest(cancel=pb.Cancel(target=self.seq))

@@ -43,6 +43,7 @@ class Requests:
         self._to_request: deque[int] = deque()
         self._in_flight: set[int] = set()
         self._sending_on = 0
+        self._last_holds: list[pb.Belief] = []  # see note_last_holds
         self.refusal: BaseException | None = None  # why the session accepts no more requests
         self._stream = stream
         self._wake_sender = wake_sender
@@ -129,22 +130,23 @@ class Requests:
         for hold in self.backlog:
             hold.tried.set()
 
-    def give_back(self, seq: int, *, token: int = 0, unanswered: bool = False) -> None:
+    def give_back(
+        self, seq: int, *, token: int = 0, unanswered: bool = False, cause: pb.HoldEnd | None = None
+    ) -> None:
         """Queue a background release or cancel for acquire `seq`. See GiveBack.
 
         Call this before the hold ends.
         """
         hold = self.holds.get(seq)
         named = hold.name if hold is not None and hold.has_minimum_time and not token else ""
+        if hold is not None and token and cause == pb.HOLD_END_MAXIMUM_TIME:
+            named = hold.name
         self._to_give_back.append(seq)
-        self.give_backs[seq] = GiveBack(seq, token, unanswered, named)
+        self.give_backs[seq] = GiveBack(seq, token, unanswered, named, cause)
         self._wake_sender()
 
     def cancels(self) -> list[pb.SessionRequest]:
-        """Return the pending cancels of hold_at_least acquires, to send before End.
-
-        Otherwise End would release those locks, and they would stay taken for their minimum time.
-        """
+        """Return the cancels and releases to send before End, for the reasons of GiveBack.named."""
         return [give_back.message() for give_back in self.give_backs.values() if give_back.named]
 
     def given_back(self, seq: int) -> None:
@@ -187,6 +189,10 @@ class Requests:
                 return conversion.message
         return None
 
+    def note_last_holds(self) -> None:
+        """Keep listing the holds of a closing session, because the history shows an omitted hold as lost."""
+        self._last_holds += [_belief(hold) for hold in self.holds.values() if hold.handed_over]
+
     def reconcile(self, *, long_lists: bool) -> list[pb.SessionRequest]:
         """Make a Reconcile: the list of all requests, waits and locks that this session knows.
 
@@ -194,13 +200,16 @@ class Requests:
         requests alone. Cancelled requests and lost locks are omitted (except see GiveBack.named). A long list
         is split into several messages if the agent supports that (long_lists).
         """
-        named = {seq: pb.Belief(seq=seq, lock=g.named) for seq, g in self.give_backs.items() if g.named}
+        named = {belief.seq: belief for belief in self._last_holds}
+        for seq, g in self.give_backs.items():
+            if g.named:
+                named[seq] = pb.Belief(seq=seq, token=g.token, lock=g.named, ended=g.cause)
         for seq, request in self.unanswered.items():
             lock = request.hold.name if request.is_acquire and request.hold else ""
             named[seq] = pb.Belief(seq=seq, lock=lock)
         for seq, hold in self.holds.items():
             if hold.state is not State.ASKED:
-                named[seq] = pb.Belief(seq=seq, token=hold.token, lock=hold.name)
+                named[seq] = _belief(hold)
         beliefs = [named[seq] for seq in sorted(named)]
         size = LIST_PART_MAX if long_lists else len(beliefs)
         parts = [beliefs[i : i + size] for i in range(0, len(beliefs), size)] if beliefs else [[]]
@@ -210,3 +219,8 @@ class Requests:
             )
             for part in parts
         ]
+
+
+def _belief(hold: Hold) -> pb.Belief:
+    ended = pb.HOLD_END_RELEASED if hold.state is State.RELEASING else None
+    return pb.Belief(seq=hold.seq, token=hold.token, lock=hold.name, ended=ended)
