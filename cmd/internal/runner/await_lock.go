@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/closing"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -39,7 +40,7 @@ func (w *warden) awaitLock(ctx context.Context) (*raftlock.Session, *raftlock.Lo
 		case o := <-done:
 			if ended != 0 && o.lock != nil {
 				// The lock was granted despite the interruption, so release it.
-				return nil, nil, ended, w.releaseLock(ctx, o.session, o.lock)
+				return nil, nil, ended, w.releaseLock(ctx, o.session, o.lock, closing.Ordinary)
 			}
 			if ended != 0 {
 				return nil, nil, ended, nil

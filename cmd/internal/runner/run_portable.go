@@ -75,7 +75,7 @@ func (r *single) work(ctx context.Context, signals <-chan os.Signal) (code int, 
 		code, err = r.hold(lock, signals)
 	}
 	if lock != nil {
-		err = cmp.Or(err, r.releaseLock(ctx, session, lock))
+		err = cmp.Or(err, r.releaseLock(ctx, session, lock, closingCause(err)))
 	}
 	return code, err
 }

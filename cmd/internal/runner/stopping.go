@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/closing"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -32,9 +33,26 @@ func (c *Config) stoppedError(cause error, killed bool) error {
 		how = "killed"
 	}
 	if cause == errTooLong {
-		return fmt.Errorf("the command was %s after %v (--hold-at-most); check for unfinished work", how, c.Terms.AtMost)
+		return tooLongError(fmt.Sprintf("the command was %s after %v (--hold-at-most); check for unfinished work", how, c.Terms.AtMost))
 	}
 	return fmt.Errorf("%w; the command was %s, check for unfinished work", cause, how)
+}
+
+// tooLongError is errTooLong with another text.
+type tooLongError string
+
+func (e tooLongError) Error() string { return string(e) }
+func (tooLongError) Unwrap() error   { return errTooLong }
+
+// closingCause returns how to record the hold of a run that has ended with err.
+func closingCause(err error) closing.Cause {
+	switch {
+	case errors.Is(err, errTooLong):
+		return closing.MaximumTime
+	case errors.Is(err, errNotRenewed):
+		return closing.NotRenewed
+	}
+	return closing.Ordinary
 }
 
 // whyText formats the reason given by the user who wants the lock, if there is one.

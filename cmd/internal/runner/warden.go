@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/closing"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -111,20 +113,41 @@ func (w *warden) work(ctx context.Context) (code int, err error) {
 			break
 		}
 		if errors.Is(err, errRunnerSuspended) {
-			_ = w.releaseLock(ctx, session, lock) // if this fails, the lease ends
+			_ = w.releaseLock(ctx, session, lock, closing.Ordinary) // if this fails, the lease ends
 		}
 		abandon(ctx, session)
 		if code := w.awaitAnswer(); code != 0 {
 			return code, nil
 		}
 	}
-	releaseErr := w.releaseLock(ctx, session, lock)
+	releaseErr := w.releaseLock(ctx, session, lock, w.closingCause(code, err))
 	if errors.Is(err, errNotRenewed) {
 		if what := w.waiting().obstacle(ctx); what != "" {
 			err = fmt.Errorf("%w; %s", err, what)
 		}
 	}
 	return code, cmp.Or(err, releaseErr)
+}
+
+// closingCause adds the causes that only a warden has.
+func (w *warden) closingCause(code int, err error) closing.Cause {
+	switch {
+	case errors.Is(err, errNoRunner), err == nil && code == exitcode.Signal+int(syscall.SIGKILL) && w.runnerKilled():
+		return closing.Killed
+	case errors.Is(err, errWardenLate):
+		return closing.NotRenewed
+	}
+	return closingCause(err)
+}
+
+// runnerKilled reports whether the runner has died, or is dying of SIGKILL. If their whole process group is
+// killed, the job may be gone first.
+func (w *warden) runnerKilled() bool {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", w.runner))
+	_, mask, _ := strings.Cut(string(status), "\nShdPnd:")
+	var pending uint64
+	_, _ = fmt.Sscanf(mask, "%x", &pending) // it stays 0 if the kernel does not tell
+	return pending&(1<<(syscall.SIGKILL-1)) != 0 || os.Getppid() != w.runner
 }
 
 // setAlarm sets the watchdog timer that makes the runner kill the job. 0 disarms it.
