@@ -162,6 +162,11 @@ go-recipes-test: ## clients: run the manual's recipes for controller-runtime and
 	$(GO) -C tests/gorecipes mod tidy -diff
 	$(GO) -C tests/gorecipes test -tags recipe -count=1 -timeout 30m .
 
+adapters-test: endings-test
+.PHONY: endings-test
+endings-test: python-venv node-driver java-driver ## clients: check the records of every way in which a hold ends, in every client
+	RAFTLOCK_ENDINGS=all $(GO) test -count=1 -timeout $(TEST_TIMEOUT) -run 'Endings$$' ./tests/contract
+
 adapters-test: spring-test
 .PHONY: spring-test
 spring-test: java-driver ## clients: run the recipes for ShedLock and Spring's leader initiator in Spring

@@ -72,6 +72,12 @@
 // A call named CALL-in-OUTER first takes the lock outer/CALL-in-OUTER, and holds it while it waits. OUTER is "lock"
 // for a lock of the same session, and "other" for one of a second client. The outcome is that of the inner call.
 //
+// # Endings
+//
+// The table in endings_test.go ends a worker's hold in every way. Each cell compares what the program was told
+// with the agent's log, audit log and metrics, and with the history. Most rows need RAFTLOCK_ENDINGS=all, and -v
+// prints the cells.
+//
 // # Comparing with a release
 //
 //	RAFTLOCK_COMPARE=0.7.0 go test -count=1 -run 'Test(Go|Python|Run)Waits' ./tests/contract

@@ -45,6 +45,7 @@ type trial struct {
 	rival       atomic.Pointer[raftlock.Lock] // nil until the rival is granted the lock
 
 	worker      *devagent.Process
+	cmd         *exec.Cmd // the worker's
 	began       time.Time
 	commands    io.Writer
 	events, log output
@@ -104,7 +105,7 @@ func (t *trial) spawn(socket string, args ...string) {
 	var err error
 	t.commands, err = cmd.StdinPipe()
 	t.must(err)
-	t.began, t.seen = time.Now(), map[string]int{}
+	t.cmd, t.began, t.seen = cmd, time.Now(), map[string]int{}
 	t.worker, err = devagent.Spawn(cmd)
 	t.must(err)
 	t.Cleanup(func() {
