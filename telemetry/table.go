@@ -149,7 +149,7 @@ var table = []Metric{
 			"An acquire by the owner that already holds the lock counts as a renewal, not here. " +
 			"One that is given up while this agent reaches no leader counts as error, not as cancelled."},
 	{releaseTotal, Counter, "", []Label{{"how", hows}},
-		"Holds of this agent's applications that ended, by cause. " +
+		"Holds of this agent's applications that ended, by cause. A hold that reaches its maximum time is lost. " +
 			"For sessions, granted acquires minus releases are the active holds, except for those from before the agent's start. " +
 			"A plain hold whose TTL ran out is not counted."},
 	{renewTotal, Counter, "", nil,
