@@ -9,6 +9,20 @@
 //	defer lock.Unlock(ctx)
 //	token, err := lock.Token() // send it with every write; the store refuses lower ones
 //
+// Most programs need only these:
+//
+//   - [NewClient] returns a client, which renews its locks until [Client.Close]. Keep one for the life of the process.
+//   - [Client.Lock] waits for a lock. [Client.TryLock] fails with [ErrHeld] if the lock is taken.
+//   - [Lock.Token] returns the fencing token, or [ErrLost] if the lock is lost.
+//   - [Lock.Context] is cancelled when the lock is lost, so pass it to your work.
+//   - [Lock.Unlock] releases the lock.
+//   - [WithSocket] says where the agent is, and [WithTTL] how long a lock lasts without a renewal.
+//
+// The rest is for other kinds of locks, for looking at locks and the cluster, and for locks that
+// you renew yourself ([Client.Acquire]). For leader election, use package election.
+//
+// # Sessions
+//
 // Locks belong to a session, which ends after an outage or a pause longer than its TTL. A Client
 // then opens another. Client.Session returns a session that is not replaced, for programs that need
 // a second TTL or a Pass.

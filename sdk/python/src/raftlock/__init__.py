@@ -6,7 +6,15 @@
     with client.lock("nightly-report", timeout=30) as held:
         store.write(report, token=held.token)  # the store refuses lower tokens
 
-AsyncClient is the same for asyncio: async with client.lock("nightly-report") as held.
+Most programs need only these:
+
+- `Client` takes locks and renews them. Keep one for the life of the process.
+- `Client.lock` waits for a lock, and `Client.try_lock` raises `HeldError` if it is taken.
+- Both return a `Lock`. Its `token` is the fencing token, and raises `LostError` if the lock is lost.
+- `AsyncClient` is the same for asyncio: `async with client.lock("nightly-report") as held`.
+
+The rest is for other kinds of locks, for looking at locks and the cluster, and for locks that you
+renew yourself (`Client.acquire`). Half of the names are errors, which are listed at the end.
 
 Besides exclusive locks there are shared locks, permits and minimum hold times (see Client.lock),
 several locks at once (Client.lock_all), watches (Client.watch), and leader election (Election).

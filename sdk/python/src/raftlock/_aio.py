@@ -134,10 +134,10 @@ class AsyncClient:
         hold_at_least: float | timedelta = 0.0,
         timeout: float | timedelta | None = 10.0,
     ) -> PlainLock:
-        """Take a lock without a session, as Client.acquire does.
+        """Take a lock that nothing renews; most programs should use `lock` instead.
 
-        It waits in a thread of its own. Cancelling the task removes the request from the queue, but can race
-        with the grant, so the owner may still hold the lock.
+        It calls Client.acquire in a thread of its own. Cancelling the task removes the request
+        from the queue, but can race with the grant, so the owner may still hold the lock.
         """
 
         def call(abort: Abort) -> PlainLock:

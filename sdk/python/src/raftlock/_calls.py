@@ -63,10 +63,10 @@ class Calls:
         hold_at_least: float | timedelta = 0.0,
         timeout: float | timedelta | None = 10.0,
     ) -> PlainLock:
-        """Take a lock without a session, for a program that does not keep running.
+        """Take a lock that nothing renews; most programs should use `lock` instead.
 
-        Use `lock` if you can: it renews the lock, and releases it when the process dies. Here
-        the lock belongs to `owner`, a name that you choose, and is free when its TTL ends unless
+        This call needs no session, and is for a program that exits while it holds the lock.
+        The lock belongs to `owner`, a name that you choose, and is free when its TTL ends unless
         you call renew or release. If the owner holds the lock already, it is renewed and keeps
         its token, so repeating the call is safe.
 
