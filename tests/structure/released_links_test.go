@@ -8,29 +8,49 @@ import (
 	"testing"
 )
 
-// releasedLinks are the places in the manual that a release names in an alert, an error, a help text
-// or a unit. Those still run somewhere, so no entry may ever go.
+// releasedLinks are the places in the manual that a release names in an alert, an error, a help text,
+// a unit, the chart, a manifest, an example or the documentation of a public API. Those are still in use
+// somewhere, so no entry may ever go. Comments for maintainers do not count.
 var releasedLinks = map[string]string{
-	"README.md": "",
+	"README.md":   "",
+	"adapters.md": "",
 	"alerts.md": `raftlockacquiresfail raftlockagenthasproblem raftlockallhostsdrain raftlockcertificateexpires
 		raftlockdisknearlyfull raftlockhostgetsnolocks raftlocklockslost raftlockmanyelections raftlocknoleader
 		raftlocknometrics raftlockslowcommits raftlocktwoclusters raftlockvotermissing raftlockvoterslow
-		raftlocktenantnearquota raftlocktenantsproblem raftlockvoternotcounted raftlockmachineiscritical`,
-	"dead-node.md":  "",
-	"errors.md":     "",
-	"guarantees.md": "fencing-first",
-	"hosts.md":      "stop-a-host autoscaling-groups remove-a-dead-host set-the-number-of-voters",
-	"install.md":    "",
-	"json.md":       "events",
-	"kinds.md":      "minimum-time permits shared-locks who-holds-a-lock-and-who-waits",
-	"kubernetes.md": "choose-a-layout move-a-namespace-to-a-tenant scaling without-helm",
-	"metrics.md":    "dashboard-and-alerts jobs-that-hang-or-do-not-run",
+		raftlocktenantnearquota raftlocktenantsproblem raftlockvoternotcounted raftlockmachineiscritical raftlockoverloaded`,
+	"asyncio.md":            "",
+	"backup.md":             "",
+	"controller-runtime.md": "",
+	"dead-node.md":          "",
+	"errors.md":             "",
+	"fencing.md":            "",
+	"guarantees.md":         "fencing-first",
+	"hosts.md":              "stop-a-host autoscaling-groups remove-a-dead-host set-the-number-of-voters upgrading",
+	"install.md":            "",
+	"json.md":               "events",
+	"kinds.md":              "minimum-time permits shared-locks who-holds-a-lock-and-who-waits",
+	"kubernetes.md":         "choose-a-layout move-a-namespace-to-a-tenant scaling without-helm tenants",
+	"kubernetes-operate.md": "change-the-number-of-voters",
+	"kubernetes-sidecar.md": "",
+	"kubernetes-tenants.md": "",
+	"leader.md":             "",
+	"limits.md":             "",
+	"metrics.md":            "dashboard-and-alerts jobs-that-hang-or-do-not-run",
+	"monitoring.md":         "jobs-that-hang-or-do-not-run",
 	"operate.md": `a-first-start disks-and-data locks-and-requests no-leader-no-quorum-a-voter-missing when-something-fails
 		data-that-cannot-be-used a-majority-elects-no-leader`,
-	"placement.md": "spread-the-voters-over-machines",
-	"recover.md":   "data-that-cannot-be-used if-the-recovery-was-a-mistake when-the-majority-is-lost",
-	"security.md":  "certificates-of-your-own",
-	"shell.md":     "",
+	"placement.md":     "spread-the-voters-over-machines",
+	"plain-locks.md":   "",
+	"protocol.md":      "",
+	"recover.md":       "data-that-cannot-be-used if-the-recovery-was-a-mistake when-the-majority-is-lost",
+	"reference-cli.md": "",
+	"regions.md":       "where-to-put-the-voters",
+	"security.md":      "certificates-of-your-own",
+	"shell.md":         "",
+	"testing.md":       "",
+	"ttl.md":           "",
+	"upgrade.md":       "",
+	"work.md":          "",
 }
 
 func TestReleasedLinksStillWork(t *testing.T) {
