@@ -69,7 +69,7 @@ func (s *tenantSite) rotateToken(p *procedure) {
 	p.run(s.shop.shell)
 	p.see(s.server.shell)
 	s.server.replace("tenants.yaml", oldHash, "")
-	p.see(s.server.shell)
+	s.server.sees("raftlock members --tenant shop", "NAME TOKEN EXPIRES TOKEN-IN-FILE PINS\nshop/web sha256:e97b16ac - sha256:e97b16ac sha256:c41e07b2")
 	s.server.sees("raftlock status", "healthy: yes...")
 	release()
 }
@@ -80,7 +80,7 @@ func (s *tenantSite) rotateCertificate(p *procedure) {
 	p.see(s.server.shell)
 	s.shop.replace("sidecar.yaml", "server-pin: ["+oldPin+"]\n", p.yaml())
 	s.shop.start()
-	p.see(s.server.shell)
+	s.server.sees("raftlock members --tenant shop", "NAME ... PINS\nshop/web ... sha256:c41e07b2,sha256:7f30d5e8")
 	p.run(s.server.shell)
 	s.shop.replace("sidecar.yaml", oldPin+", ", "")
 	s.shop.start()
@@ -91,7 +91,7 @@ func (s *tenantSite) rotateCertificate(p *procedure) {
 func (s *tenantSite) addTenant(p *procedure) {
 	p.see(s.server.shell)
 	s.server.add("tenants.yaml", p.yaml())
-	p.see(s.server.shell)
+	s.server.sees("raftlock status", "...\ntenants: bank: 0 of 10 sidecars, ...")
 }
 
 func (s *tenantSite) changeTenant(p *procedure) {
@@ -128,10 +128,10 @@ func (s *tenantSite) shareLocks(p *procedure) {
 	bank.sees("raftlock status", "...quotas: 1 of 10 sidecars, ... of 16.0 MiB memory, at most 1000 requests a second...")
 }
 
-func (s *tenantSite) removeTenant(p *procedure) {
+func (s *tenantSite) removeTenant(*procedure) {
 	entry := regexp.MustCompile(`  shop:\n(    .*\n)*`)
 	s.server.edit("tenants.yaml", func(text string) string { return entry.ReplaceAllString(text, "") })
-	p.see(s.shop.shell)
+	s.shop.sees("raftlock status", "healthy: no: the cluster refuses this sidecar: the token is refused: ...")
 }
 
 func (s *tenantSite) restore(p *procedure) {

@@ -9,15 +9,13 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
 )
 
-const tenantsReference = "docs/tenants-reference.md"
-
 func TestTenantsPageHasTheDefaultQuotas(t *testing.T) {
 	q := tenants.DefaultQuotas
 	for _, row := range []string{
 		fmt.Sprintf("| `sidecars` | %d |", q.Sidecars), fmt.Sprintf("| `memory` | %dMiB |", q.Memory>>20), fmt.Sprintf("| `requests-per-second` | %d |", q.RequestsPerSecond),
 	} {
-		if !strings.Contains(read(t, tenantsReference), row) {
-			t.Errorf("%s has no row %q", tenantsReference, row)
+		if !strings.Contains(read(t, tenantsPage), row) {
+			t.Errorf("%s has no row %q", tenantsPage, row)
 		}
 	}
 }
