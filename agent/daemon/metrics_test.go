@@ -99,7 +99,7 @@ func moved(t *testing.T, socket string, before numbers, by map[string]float64) {
 	t.Logf("moved as they should: %v", by)
 }
 
-// On an agent that is alone, each of the fixed names changes as design section 10 says.
+// On an agent that is alone, each of the fixed names changes as docs/metrics.md says.
 func TestMetricsMove(t *testing.T) {
 	for _, name := range []string{"OTEL_TRACES_EXPORTER", "OTEL_METRICS_EXPORTER"} {
 		t.Setenv(name, "none")

@@ -13,6 +13,7 @@ import (
 const (
 	// cpuSample is the CPU time that cpuDelay asks for. It is more than a process with a small quota gets
 	// in one period of the kernel's scheduler.
+	// A limit of 5 ms in each period of 100 ms (50m in Kubernetes) or more is not noticed.
 	cpuSample = 5 * time.Millisecond
 	// Short naps catch the pauses of a process that a single timer would miss.
 	nap  = 200 * time.Millisecond

@@ -6,6 +6,8 @@ import (
 )
 
 // A Domain is a machine or a zone: its voters fail together.
+// A critical one only causes a warning. It changes neither health, readiness nor drains, so that a
+// cluster on one node works. Machines move no vote, and tenants are not told of them.
 type Domain struct {
 	Name string
 	// Voters is the number of its voters, and Others that of the rest, whether or not they run.

@@ -138,7 +138,7 @@ func (c *cluster) play(s story) {
 	after.print(c.t, s.name, before)
 }
 
-// The metrics with fixed names change as design section 10 says, in a cluster of three
+// The metrics with fixed names change as docs/metrics.md says, in a cluster of three
 // voters and a forwarder. Counters change only at the agent whose application has done
 // something, so that their sums are right. Forwarders have no raft_* metrics.
 func TestMetricsOfACluster(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// The guard's limits, as design section 13 gives them.
+// These repeat the limits of package guard.
 const (
 	paceFactor, paceMin, paceStep = 4, 1000, 50 * time.Millisecond
 	slotsMax, allSlotsMax         = 256, 2048

@@ -36,7 +36,7 @@ func roleOf(self raft.ServerID, servers []consensus.Server) string {
 	return telemetry.Standby
 }
 
-// stateNumbers has the numbers that design section 10 gives to Raft's states. A server
+// stateNumbers has the numbers that docs/metrics.md gives to Raft's states. A server
 // that has shut down has no number.
 var stateNumbers = map[raft.RaftState]int{raft.Follower: 0, raft.Candidate: 1, raft.Leader: 2}
 

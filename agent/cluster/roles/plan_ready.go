@@ -8,6 +8,9 @@ import (
 // An autoscaler or a disruption budget stops the next host as soon as a new agent is ready. So a
 // starting agent is ready only when the cluster can survive that stop. While it waits, the leader
 // replaces a dead voter early.
+//
+// If the new host starts before the old one stops, the next new agent waits and repairs the loss.
+// So at most one voter is missing.
 
 // silentMax is how long an unreachable voter may delay a starting agent before it is replaced,
 // unless an administrator has set Situation.ReplaceAfter.

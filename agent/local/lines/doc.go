@@ -1,9 +1,11 @@
 // Package lines serves the protocol of docs/protocol.md: JSON lines on the application socket. It
 // is an adapter for session.Host, and does for a client what an SDK does on a session stream.
-// Design section 7 has its rules.
+// Design section 7 has the rules for its deadline.
 //
 // No state outlives a connection. A client's request ids serve as the session's sequence numbers in
 // the Raft log, and each hello lists the client's holds and waits.
+// Only id 1 opens a session, so an ended one is not reopened unnoticed. A client never repeats a
+// lock request, or a hold that it has used could lose its minimum time.
 //
 //   - conn.go reads and writes lines, with size limits.
 //   - messages.go decodes them.

@@ -9,7 +9,8 @@ import (
 	"github.com/raftlock/raftlock/fsm"
 )
 
-// Caller identifies the process that sent a request.
+// Caller identifies the process that sent a request. It lacks the program's path, which an
+// unprivileged agent cannot read.
 type Caller struct {
 	// TCP is true for a request over --http. Such a caller is anonymous, so no other field is set.
 	TCP bool

@@ -23,6 +23,7 @@ type acks struct {
 	toldAbove []uint64
 	newList   bool
 	// neverSent has the acquires that were cancelled before they were sent, until the mark passes them.
+	// A repetition is answered as cancelled too. A restart forgets them, but the SDKs never repeat one.
 	neverSent map[uint64]struct{}
 }
 
