@@ -225,7 +225,7 @@ func TestMoveToATenant(t *testing.T) {
 	move, finish := blocks[0], blocks[1]
 	s.install("--set voters=3")
 	s.sh("kubectl create namespace billing")
-	s.follow("kubernetes-reference.md", "Sidecars with the key")
+	s.follow("kubernetes-sidecar.md", "Sidecars with the key")
 	s.awaitPolicy("billing", "forwarder")
 	s.labelWorkers("billing", 2, "-own=invoices/POD", "-turn=report")
 	s.checkWorkers(2)
