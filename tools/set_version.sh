@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 # In these files, the number stands only for the version of this tree.
 readonly files=(
 	deploy/helm/raftlock/Chart.yaml sdk/java/pom.xml sdk/java/README.md sdk/node/package.json sdk/node/package-lock.json sdk/node/README.md
-	sdk/python/pyproject.toml docs/{kubernetes,kubernetes-sidecar,rollback,status,tutorial,upgrade,upgrade-notes}.md
+	sdk/python/pyproject.toml docs/{kubernetes,kubernetes-sidecar,status,tutorial,upgrade,upgrade-notes}.md
 	tests/kubernetes/{nodes,page}_test.go
 )
 

@@ -27,7 +27,7 @@ var (
 func unitsOfTheManual(t *testing.T) (dir string) {
 	t.Helper()
 	var manual string
-	for _, page := range []string{"service.md", "cron.md"} {
+	for _, page := range []string{"leader.md", "cron.md"} {
 		text, err := os.ReadFile("../../docs/" + page)
 		if err != nil {
 			t.Fatal(err)
@@ -115,7 +115,7 @@ type voters struct {
 	leader, standby, other *host
 }
 
-// The units of service.md and cron.md, on three hosts. The test takes over a minute, and mostly waits.
+// The units of leader.md and cron.md, on three hosts. The test takes over a minute, and mostly waits.
 func TestUnitsOfTheManual(t *testing.T) {
 	needs.Long(t)
 	if !needs.Root(t, "no systemd runs the manual's units") {

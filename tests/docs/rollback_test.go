@@ -12,7 +12,7 @@ import (
 // An agent does not start with a setting that it does not know, so a new setting needs a place in the table.
 func TestRollbackNamesTheSettingsThatAReleaseLacks(t *testing.T) {
 	settings := regexp.MustCompile("`--([a-z-]+)[^`]*` \\| `(RAFTLOCK_\\w+)`").FindAllStringSubmatch(read(t, "docs/reference-sidecar.md"), -1)
-	table := rows(read(t, "docs/rollback.md"))
+	table := rows(read(t, "docs/upgrade.md"))
 	if len(settings) == 0 || len(table) != len(released.All()) {
 		t.Fatalf("found %d settings, and %d rows for %d releases", len(settings), len(table), len(released.All()))
 	}
@@ -34,7 +34,7 @@ func TestRollbackNamesTheSettingsThatAReleaseLacks(t *testing.T) {
 				return ok && err == nil
 			})
 			if !listed && !slices.Contains(known, variable) {
-				t.Errorf("docs/rollback.md does not say that %s lacks the setting %s", row[0], name)
+				t.Errorf("docs/upgrade.md does not say that %s lacks the setting %s", row[0], name)
 			}
 		}
 	}

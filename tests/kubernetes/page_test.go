@@ -198,18 +198,14 @@ func TestUpgradeOfTheChart(t *testing.T) {
 	const key = `k get secret raftlock -o jsonpath={.data}`
 	before := s.sh(key)
 
-	for _, script := range s.blocks("upgrade.md") {
-		s.sh(script)
-	}
+	s.follow("upgrade.md", "In Kubernetes")
 	s.until(`k run probe --image none --labels raftlock.dev/sidecar=true --dry-run=server -o yaml | grep raftlock:0.9.0`)
 	s.sh("k scale deployment worker --replicas 3")
 	s.noLockWasLost()
 	s.wantRoles(s.namespace, "forwarder", "forwarder", "forwarder")
 	s.must(s.hasVoters(3))
 
-	for _, script := range s.blocks("rollback.md") {
-		s.sh(script)
-	}
+	s.follow("upgrade.md", "Roll back in Kubernetes")
 	s.sh("k get pod raftlock-0 -o jsonpath={.spec..image} | grep -x raftlock:0.3.0")
 	s.noLockWasLost()
 	s.must(s.hasVoters(3))
