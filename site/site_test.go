@@ -276,7 +276,7 @@ func TestEachClientHasItsReference(t *testing.T) {
 	site := serve(t)
 	for client, text := range map[string]string{"go": "Client.Lock", "python": "AsyncClient", "node": "testing", "java": "com.github.raftlock"} {
 		t.Run(client, func(t *testing.T) {
-			p := browser.Open(t, site+"docs/reference-clients.html")
+			p := browser.Open(t, site+"docs/clients.html")
 			p.ClickOn(fmt.Sprintf(`article a[href*="reference/%s/"]`, client))
 			p.Until(fmt.Sprintf(`location.pathname.includes("/reference/%s/") && document.readyState === "complete"`, client))
 			p.Sees("body", text)

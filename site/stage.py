@@ -15,7 +15,7 @@ from pathlib import Path
 
 HOME = Path("README.md")
 INDEX = Path("docs/README.md")
-REFERENCES = Path("docs/reference-clients.md")
+REFERENCES = Path("docs/clients.md")
 
 # The site has its own copy of such files.
 ATTACHED = {".json", ".png", ".svg", ".yaml"}
