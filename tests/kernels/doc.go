@@ -1,4 +1,4 @@
-// Package kernels tests the table of docs/kernels.md on real processes. A seccomp filter takes
+// Package kernels tests "Older kernels" in docs/agent.md on real processes. A seccomp filter takes
 // from the agent and its clients what an older kernel lacks. Each kernel is tried with an agent
 // on the host, in a PID namespace of its own, and under hidepid=2.
 //
