@@ -16,7 +16,7 @@ updates:
     groups:
       go:
         patterns: ["*"]
-        exclude-patterns: ["github.com/hashicorp/*"] # each needs a review: see docs/raft-library.md
+        exclude-patterns: ["github.com/hashicorp/*"] # each needs a review: see consensus/README.md
     ignore: # see docs/decisions/0001-dependencies.md
       - dependency-name: github.com/armon/go-metrics
       - dependency-name: github.com/hashicorp/go-metrics

@@ -415,9 +415,9 @@ func TestCheckers(t *testing.T) {
 	}
 }
 
-// TestCheckersAreDocumented compares the table of docs/simulation.md with the code.
+// TestCheckersAreDocumented compares the table of sim/README.md with the code.
 func TestCheckersAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/simulation.md")
+	page, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}

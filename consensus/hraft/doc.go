@@ -10,6 +10,6 @@
 // space.go and shrink.go limit the space that the stores take.
 //
 // Each fault_*.go is one repair. It says what the library does wrong and when, and how the repair
-// works. docs/raft-library.md lists them all, with their upstream issues and the tests that show
+// works. consensus/README.md lists them all, with their upstream issues and the tests that show
 // each fault on the library alone.
 package hraft

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// docs/raft-library.md must have one row for each fault_*.go. The file and the tests of each row
+// consensus/README.md must have one row for each fault_*.go. The file and the tests of each row
 // must exist, and the row must link the upstream issues that its file cites.
 func TestTableListsEveryRepair(t *testing.T) {
 	read := func(pattern string) (text string) {
@@ -35,8 +35,8 @@ func TestTableListsEveryRepair(t *testing.T) {
 	}
 	tests := read("*_test.go") + read("../*_test.go")
 	var listed []string
-	for row := range strings.Lines(read("../../docs/raft-library.md")) {
-		for _, file := range find(`^\|.*\]\(\.\./consensus/([\w/]+\.go)\)`, row) {
+	for row := range strings.Lines(read("../README.md")) {
+		for _, file := range find(`^\|.*\]\(([\w/]+\.go)\)`, row) {
 			listed = append(listed, filepath.Join("..", file))
 			cited, linked := find(`hashicorp/raft#(\d+)`, read("../"+file)), find(`hashicorp/raft/issues/(\d+)`, row)
 			if !slices.Equal(cited, linked) {

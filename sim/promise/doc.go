@@ -1,5 +1,5 @@
 // Package promise searches the orders of events for one in which a lock ends for its holder after
-// somebody else can get it. docs/promise.md says what it covers and assumes, and how to run it.
+// somebody else can get it. sim/promise/README.md says what it covers and assumes, and how to run it.
 //
 // A world has the real client, agent, leader, proposer and state machine, and the queues between them.
 // The files stepwise.go of their packages replace the goroutines, so everything here needs the build

@@ -1,6 +1,6 @@
 // Command replay runs random schedules of package sim. Each seed runs in a process of its
 // own. For every seed that fails, the command prints how to repeat the same run, event by
-// event. docs/simulation.md says on what that depends. It is normally called by the
+// event. sim/README.md says on what that depends. It is normally called by the
 // Makefile's targets sim, soak, replay and minimise.
 package main
 

@@ -18,7 +18,7 @@ func TestOverlayFitsThisGo(t *testing.T) {
 	}
 }
 
-// TestReplay checks what docs/simulation.md promises. The same seed gives the same run,
+// TestReplay checks what sim/README.md promises. The same seed gives the same run,
 // event by event, also in another process, in another directory and on a busy machine.
 // Another seed gives another run. If a seed fails, the command that is printed fails in
 // the same way.

@@ -287,7 +287,7 @@ var (
 	_ = httpguard.Handler
 	_ raftlock.Lock
 
-	// What the reader of docs/payment.md has.
+	// What the reader of examples/payment/README.md has.
 	payments http.Handler
 	isPaid   func(ctx context.Context, order string, token uint64) (bool, error)
 	pay      func(ctx context.Context, order string, token uint64) error
