@@ -1,6 +1,7 @@
-# Prints "make help". A target is listed if its line ends with "## GROUP: what it does".
+# Prints "make help" and "make help-all". A target is listed if its line ends with "## GROUP: what it does".
 
 function show(group, title) {
+	if (!(group in targets)) return
 	printf "%s%s:\n%s", shown++ ? "\n" : "", title, targets[group]
 	delete targets[group]
 }

@@ -72,6 +72,16 @@ func read(t testing.TB, path string) string {
 	return string(text)
 }
 
+// makefiles returns the text of the Makefile and of the files that it includes.
+func makefiles(t testing.TB) string {
+	t.Helper()
+	text := read(t, "Makefile")
+	for _, m := range regexp.MustCompile(`(?m)^include (\S+)$`).FindAllStringSubmatch(text, -1) {
+		text += read(t, m[1])
+	}
+	return text
+}
+
 // blocks returns the fenced blocks of a page.
 func blocks(page, text string) []block {
 	var all []block
@@ -143,7 +153,7 @@ func TestTestsThatPagesNameExist(t *testing.T) {
 // A block that is checked but not run must name only commands, directories and make targets
 // that exist.
 func TestCheckedBlocksNameWhatIsThere(t *testing.T) {
-	makefile, verbs, n := read(t, "Makefile"), make(map[string]bool), 0
+	makefile, verbs, n := makefiles(t), make(map[string]bool), 0
 	for _, page := range pages(t) {
 		for _, b := range blocks(page, read(t, page)) {
 			if _, ok := b.mark("checked by:"); !ok {

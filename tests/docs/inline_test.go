@@ -13,7 +13,7 @@ import (
 // A command in the middle of a sentence is not run. But its command, its directory or its
 // make target must exist.
 func TestInlineCommandsExist(t *testing.T) {
-	makefile, verbs := read(t, "Makefile"), make(map[string]bool)
+	makefile, verbs := makefiles(t), make(map[string]bool)
 	for _, page := range append(pages(t), "ARCHITECTURE.md", "CONTRIBUTING.md", "MAINTAINING.md", "tests/README.md") {
 		for i, line := range strings.Split(withoutBlocks(read(t, page)), "\n") {
 			for _, m := range marked.FindAllStringSubmatch(line, -1) {
@@ -78,13 +78,14 @@ func TestWrong(t *testing.T) {
 		{"no verb", "raftlock frobnicate", true},
 		{"no verb of the daemon", "raftlock-sidecar status", true},
 		{"a target", "make run", false},
+		{"a target of an included file", "make sim", false},
 		{"no target", "make coffee", true},
 		{"a folder", "go run ./examples/fencing", false},
 		{"no folder", "go run ./examples/nothing", true},
 		{"something else", "held.token", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if got := wrong(c.command, read(t, "Makefile"), make(map[string]bool)); (got != "") != c.want {
+			if got := wrong(c.command, makefiles(t), make(map[string]bool)); (got != "") != c.want {
 				t.Errorf("wrong(%q) = %q", c.command, got)
 			}
 		})

@@ -155,7 +155,7 @@ var target = regexp.MustCompile(`(?:^|[^\w-])make ([a-z][a-z-]+)`)
 // If a page tells people to run a make target, the Makefile has it. "make run" starts
 // the agent in the same way as these tests.
 func TestMakeTargets(t *testing.T) {
-	makefile := read(t, "Makefile")
+	makefile := makefiles(t)
 	for _, page := range append(pages(t), "CONTRIBUTING.md") {
 		for _, b := range blocks(page, read(t, page)) {
 			for _, m := range target.FindAllStringSubmatch(b.text, -1) {

@@ -29,6 +29,9 @@ func newClone(t *testing.T) *clone {
 		}
 		c.write(name, string(text))
 	}
+	if err := os.CopyFS(filepath.Join(dir, "tools/make"), os.DirFS("../../tools/make")); err != nil {
+		t.Fatal(err)
+	}
 	if err := os.MkdirAll(filepath.Join(dir, "sdk/python/src"), 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -39,7 +39,7 @@ func makeTargets(t *testing.T, pattern string) (targets []string) {
 }
 
 func TestStepsAndWorkflowsNameTargetsThatExist(t *testing.T) {
-	makefile := readFiles(t, "Makefile")
+	makefile := readFiles(t, "Makefile") + readFiles(t, "tools/make/*.mk")
 	for _, file := range []string{"tests/steps.txt", ".github/workflows/*.yml"} {
 		for _, target := range makeTargets(t, file) {
 			if !strings.Contains(makefile, "\n"+target+":") {
@@ -56,7 +56,7 @@ func TestEveryCheckHasAStep(t *testing.T) {
 		sim soak replay minimise hunt fire
 		verify deploy-check python-test node-test java-test python-lint node-lint java-lint
 	`)) // tools, longer or narrower forms of a step, and parts of "make test-all" and "make lint"
-	makefile := readFiles(t, "Makefile")
+	makefile := readFiles(t, "Makefile") + readFiles(t, "tools/make/*.mk")
 	for _, m := range regexp.MustCompile(`(?m)^([a-z-]+):.*## (check|clients|platforms|faults|publish):`).FindAllStringSubmatch(makefile, -1) {
 		if !slices.Contains(covered, m[1]) && !strings.Contains(makefile, "\nadapters-test: "+m[1]+"\n") {
 			t.Errorf("no step of tests/steps.txt runs make %s", m[1])

@@ -1,0 +1,70 @@
+# Tests of the clients and protocols in frameworks, on other runtimes, and at their limits.
+
+.PHONY: adapters-test
+adapters-test: ## clients: test the lock for client-go, and tokens in SQLite and PostgreSQL (which must be installed)
+	for module in $(ADAPTERS); do \
+		$(GO) -C $$module mod tidy -diff; $(GO) -C $$module vet ./...; $(GO) -C $$module test -timeout $(TEST_TIMEOUT) ./...; done
+
+adapters-test: go-recipes-test
+.PHONY: go-recipes-test
+go-recipes-test: ## clients: run the manual's recipes for controller-runtime and gocron
+	$(GO) -C tests/gorecipes mod tidy -diff
+	$(GO) -C tests/gorecipes test -tags recipe -count=1 -timeout 30m .
+
+adapters-test: endings-test
+.PHONY: endings-test
+endings-test: python-venv node-driver java-driver ## clients: check the records of every way in which a hold ends, in every client
+	RAFTLOCK_ENDINGS=all $(GO) test -count=1 -timeout $(TEST_TIMEOUT) -run 'Endings$$' ./tests/contract
+
+adapters-test: spring-test
+.PHONY: spring-test
+spring-test: java-driver ## clients: run the recipes for ShedLock and Spring's leader initiator in Spring
+	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -tags adapters -run '^TestSpring$$' ./tests/clients
+
+PYTHON_RECIPES := $(BIN)/python-recipes
+
+adapters-test: python-recipes-test
+.PHONY: python-recipes-test
+python-recipes-test: $(PYTHON_RECIPES)/$(MADE) programs ## clients: run the recipes for APScheduler, Celery and uvicorn in those frameworks
+	RAFTLOCK_SIDECAR='$(CURDIR)/bin/raftlock-sidecar' PYTHONPATH='$(CURDIR)/sdk/python/src' \
+		$(PYTHON_RECIPES)/bin/python -m pytest -p no:cacheprovider sdk/python/recipes
+
+PYTHON_FENCE := $(BIN)/python-fence
+
+adapters-test: fence-recipes-test
+.PHONY: fence-recipes-test
+fence-recipes-test: $(PYTHON_FENCE)/$(MADE) node-driver java-driver ## clients: run the fencing recipes for Django, SQLAlchemy, pgx and Spring
+	RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_FENCE)/bin/python' \
+		$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -tags adapters -run '^TestFrameworks$$' ./tests/fence
+
+LEAKS ?= 15m
+
+.PHONY: leaks
+leaks: python-venv node-driver java-driver programs ## clients: check for LEAKS (15m) that no client and no agent grows (CLIENT=regexp)
+	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout 0 -run 'TestNothingGrows/($(CLIENT))' ./tests/leaks -for $(LEAKS)
+
+.PHONY: limits
+limits: python-venv node-driver java-driver programs ## clients: take agents and all clients to the documented limits (12 GiB of memory)
+	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout 0 ./tests/limits -full
+	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout 0 -run 'TestCostGrowsWithTheJob' ./tests/leaks -full
+
+.PHONY: runtimes-test
+runtimes-test: ## clients: test the clients on their oldest and newest runtimes, and under Bun and Deno; RUNTIMES='node bun' chooses
+	GO='$(GO)' tools/runtimes.sh $(RUNTIMES)
+
+TENANT_BIN := $(CURDIR)/$(BIN)/tenant
+
+.PHONY: tenant-test
+tenant-test: python-venv node-driver java-driver programs ## clients: run the clients' tests through a tenant's sidecar
+	$(GO) build -o '$(TENANT_BIN)/raftlock-sidecar' ./tests/tenant/standin
+	cp bin/raftlock '$(TENANT_BIN)' && cp bin/raftlock-sidecar '$(TENANT_BIN)/raftlock-sidecar.real'
+	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' TENANT_CLIENTS='page node java' $(GO) test -count=1 -run 'ThroughATenant' ./tests/conformance
+	RAFTLOCK_PROGRAMS='$(TENANT_BIN)' $(GO) test -count=1 -timeout $(TEST_TIMEOUT) ./sdk/go/... ./examples ./tests/clients
+	RAFTLOCK_SIDECAR='$(TENANT_BIN)/raftlock-sidecar' $(PYTHON_DEV)/$(PYTEST) -k 'not (test_agent and test_reads)' # it expects a voter
+
+PYTHON_OPENAPI := $(BIN)/python-openapi
+
+.PHONY: openapi-test
+openapi-test: programs $(PYTHON_OPENAPI)/$(MADE) ## clients: compare a real agent's answers with docs/openapi.yaml, with schemathesis
+	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' RAFTLOCK_SCHEMATHESIS='$(CURDIR)/$(PYTHON_OPENAPI)/bin/schemathesis' \
+		$(GO) test -count=1 -v -tags schemathesis ./tests/openapi

@@ -1,0 +1,45 @@
+# The linters for Go, and the checks of modules and structure.
+
+# Each nested module is tidy by itself.
+MODULES := . tools deploy/schematest bench/others
+# These too, but their libraries take minutes to load and compile, so only "make adapters-test"
+# checks them whole.
+ADAPTERS := sdk/go/guard/sqltest sdk/go/kubelock
+
+.PHONY: lint-format
+lint-format:
+	@bad=$$(gofmt -l */); if [[ -n "$$bad" ]]; then echo 'not formatted (gofmt -w mends it):'; echo "$$bad"; exit 1; fi
+
+.PHONY: lint-vet
+lint-vet:
+	$(GO) vet -tags adapters,docker,kubernetes,release,schemathesis,site,stepwise ./...
+	$(GO) -C deploy/schematest vet ./...
+	$(GO) -C bench/others vet ./...
+	GO='$(GO)' tools/vet_macos.sh
+
+.PHONY: lint-static
+lint-static:
+	GOGC=400 $(GO) tool -modfile=tools/go.mod staticcheck -tags adapters,docker,kubernetes,release,schemathesis,site,stepwise ./... # in 0.8 GB, and a fifth faster
+
+.PHONY: verify
+verify: lint verify-generated verify-tidy verify-structure ## check: run linters, and check generated code, modules and structure; changes nothing
+
+.PHONY: verify-tidy
+verify-tidy: $(MODULES:%=verify-tidy/%) $(ADAPTERS:%=verify-versions/%)
+
+.PHONY: $(MODULES:%=verify-tidy/%)
+$(MODULES:%=verify-tidy/%): verify-tidy/%:
+	$(GO) -C $* mod tidy -diff
+
+# Fails if the module needs newer versions since the main module was changed.
+.PHONY: $(ADAPTERS:%=verify-versions/%)
+$(ADAPTERS:%=verify-versions/%): verify-versions/%:
+	$(GO) -C $* list -m all >/dev/null
+
+.PHONY: verify-structure
+verify-structure:
+	$(GO) test ./tests/structure/... ./tests/mutant
+
+.PHONY: vulncheck
+vulncheck: ## check: look up the code that the programs and the Go SDK call in Go's vulnerability database
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./cmd/... ./sdk/go/...

@@ -1,0 +1,43 @@
+# Tests with old releases, systemd, Kubernetes, Docker, macOS and older kernels.
+
+# The packages whose tests run the programs of a release.
+WITH_RELEASES = ./tests/released $$($(GO) list -f '{{range .TestImports}}{{if eq . "github.com/raftlock/raftlock/tests/released"}}{{$$.ImportPath}}{{end}}{{end}}' ./...)
+
+.PHONY: old-releases-test
+old-releases-test: python-venv node-driver java-driver programs ## platforms: upgrade under load from every release, and run the other tests with old agents
+	while read -r version _; do $(GO) run ./tests/released/cmd/build $$version; done <tests/released/releases.txt
+	RAFTLOCK_RELEASES=all RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run OldRelease $(WITH_RELEASES)
+
+RELEASED ?= $(shell awk 'END { print $$1 }' tests/released/releases.txt)
+
+.PHONY: compare
+compare: python-venv programs ## platforms: run the tables of stops and waits on a release, and compare with today's results (RELEASED=the previous)
+	RAFTLOCK_COMPARE=$(RELEASED) $(GO) test -vet=off -count=1 -p 1 -timeout $(TEST_TIMEOUT) -run '^Test(Stops|GoWaits|PythonWaits|RunWaits)$$' ./cmd/internal/cli ./tests/contract
+
+.PHONY: deploy-check
+deploy-check: ## platforms: test the systemd units, the image and the manifests (mostly as root)
+	$(GO) test -count=1 -v -timeout $(TEST_TIMEOUT) ./deploy/...
+	$(GO) -C deploy/schematest test -count=1 -timeout $(TEST_TIMEOUT) ./...
+
+.PHONY: kubernetes-test
+kubernetes-test: programs ## platforms: follow the Kubernetes guides, and disrupt pods and nodes, in a throw-away Kubernetes (as root; RUN=regexp)
+	GO='$(GO)' tests/kubernetes/run.sh all -test.run='$(RUN)'
+
+.PHONY: docker-test
+docker-test: programs ## platforms: build the image, run Compose and follow the guide to containers, in a throw-away Docker (as root; RUN=regexp)
+	GO='$(GO)' tests/docker/run.sh -test.run='$(RUN)'
+
+.PHONY: portable-test
+portable-test: ## platforms: run the code for macOS on Linux, and vet what only a Mac can run
+	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) ./tests/portable
+	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -tags portable -run 'TestSocket' ./sdk/go
+	GO='$(GO)' tools/vet_macos.sh
+
+# A socket's path is too long in the temporary directory of macOS.
+.PHONY: macos-test
+macos-test: programs ## platforms: run tests/portable on a Mac
+	TMPDIR=/tmp $(GO) test -count=1 -timeout $(TEST_TIMEOUT) ./tests/portable
+
+.PHONY: kernel-test
+kernel-test: ## platforms: run tests/kernels on a real older kernel in QEMU: Debian's, or KERNEL=FILE
+	tests/kernels/qemu.sh $(KERNEL)

@@ -1,0 +1,48 @@
+# Other ways to run the Go tests: repeatedly, under the race detector, and as benchmarks.
+
+BASE ?= main
+
+.PHONY: repeat
+repeat: programs ## check: repeat the Go tests that are new or changed since BASE (main): 300 times on virtual time, else 20
+	RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) run ./tests/repeat -base '$(BASE)'
+
+# The race detector runs only on packages with goroutines: these, and the simulator. The core (fsm, lease) has none.
+RACE_DIRS     ?= agent cmd consensus gossip internal link sdk/go telemetry trust uds
+RACE_PACKAGES ?= $(patsubst %,./%/...,$(wildcard $(RACE_DIRS)))
+
+# With more CPUs for each package, the race detector finds more. But that of Go 1.26 can then crash
+# when two timers on virtual time fire at once (https://go.dev/issue/78156). Go 1.27 has the fix.
+RACE_CPUS ?= 1
+
+# Without vet and debug information, less is compiled.
+RACE_TEST = CGO_ENABLED=1 RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
+	$(GO) test -race -cpu $(RACE_CPUS) -p $(AT_ONCE) -short -count=1 -vet=off -gcflags=all=-dwarf=false -timeout $(TEST_TIMEOUT)
+
+# The simulator changes voters' addresses, and the Raft library then has a harmless race (docs/raft-library.md).
+RACE_SIM = GORACE='suppressions="$(CURDIR)/sim/testdata/races.txt"' $(RACE_TEST)
+
+.PHONY: race-packages
+race-packages: host-race programs python-venv
+	$(RACE_TEST) $(RACE_PACKAGES)
+
+.PHONY: race
+race: race-packages ## check: run the tests of packages with goroutines under the race detector, with -short
+	$(RACE_SIM) -skip '^TestSpeedOfAgents$$' ./sim/... # it measures speed
+
+# The simulator's other stories take a quarter of an hour under the race detector.
+RACE_STORIES := TestSeed|TestStory(DisksAreFull|DrainedLeaderIsReplaced|ForgottenConnections|MinimumTimeChangesWhileLinksBreak|SlowLeaderWhoseTransferFails|TransferLeader|VotersMove)
+
+.PHONY: race-soon
+race-soon: race-packages ## check: make race with only a few of the simulator's stories
+	$(RACE_SIM) -run '^($(RACE_STORIES))$$' ./sim
+
+.PHONY: host-race
+host-race:
+	@$(HOST) go cc
+
+BENCH      ?= .
+BENCH_TIME ?= 1s
+
+.PHONY: bench
+bench: ## check: run the benchmarks (BENCH=regexp)
+	$(GO) test -run '^$$' -bench '$(BENCH)' -benchtime $(BENCH_TIME) ./...
