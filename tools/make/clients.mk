@@ -68,3 +68,11 @@ PYTHON_OPENAPI := $(BIN)/python-openapi
 openapi-test: programs $(PYTHON_OPENAPI)/$(MADE) ## clients: compare a real agent's answers with docs/openapi.yaml, with schemathesis
 	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' RAFTLOCK_SCHEMATHESIS='$(CURDIR)/$(PYTHON_OPENAPI)/bin/schemathesis' \
 		$(GO) test -count=1 -v -tags schemathesis ./tests/openapi
+
+GRPCURL_BIN := $(CURDIR)/$(BIN)/grpcurl
+
+.PHONY: grpc-test
+grpc-test: programs $(PYTHON_GENERATE)/$(MADE) ## clients: run the commands of docs/grpc.md, with grpcurl and protoc
+	GOBIN='$(GRPCURL_BIN)' $(GO) install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4
+	PATH='$(GRPCURL_BIN):$(CURDIR)/$(PYTHON_GENERATE)/bin':"$$PATH" RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
+		$(GO) test -count=1 -tags release -run '^TestGRPCPage$$' ./tests/docs
