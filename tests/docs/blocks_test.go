@@ -47,14 +47,14 @@ func (b block) elsewhere() bool {
 	return run || checked
 }
 
-// pages returns the files that people read to use RaftLock, as paths from the root.
+// pages returns the manual's files, as paths from the root.
 func pages(t testing.TB) []string {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := []string{"README.md", "examples/README.md"}
+	all := []string{"README.md", "consensus/README.md", "examples/README.md", "examples/payment/README.md", "sim/README.md", "sim/promise/README.md"}
 	for _, path := range found {
 		if name := filepath.Base(path); name != design {
 			all = append(all, "docs/"+name)

@@ -290,9 +290,9 @@ func TestMetricsExist(t *testing.T) {
 	}
 }
 
-// docs/tracing-reference.md has every span and every attribute that agents make.
+// docs/tracing.md has every span and every attribute that agents make.
 func TestTracingPageIsTheCode(t *testing.T) {
-	page, names := read(t, "docs/tracing-reference.md"), read(t, "telemetry/tracing/names.go")
+	page, names := read(t, "docs/tracing.md"), read(t, "telemetry/tracing/names.go")
 	wanted := make(map[string]bool)
 	_, spans, _ := strings.Cut(names, "// Names of spans.")
 	spans, _, _ = strings.Cut(spans, "// Keys of attributes")
@@ -312,12 +312,12 @@ func TestTracingPageIsTheCode(t *testing.T) {
 	}
 	for name := range wanted {
 		if !strings.Contains(page, "`"+name+"`") {
-			t.Errorf("docs/tracing-reference.md lacks %s", name)
+			t.Errorf("docs/tracing.md lacks %s", name)
 		}
 	}
 	for _, m := range regexp.MustCompile("`(raftlock\\.[\\w.]+)`").FindAllStringSubmatch(page, -1) {
 		if sdk := read(t, "sdk/go/trace.go"); !wanted[m[1]] && !strings.Contains(sdk, `"`+m[1]+`"`) {
-			t.Errorf("docs/tracing-reference.md has %s, which the code has not", m[1])
+			t.Errorf("docs/tracing.md has %s, which the code has not", m[1])
 		}
 	}
 }

@@ -12,7 +12,7 @@ mutants: ## check: remove each safety rule and check that a test notices (MUTANT
 mutants-sample: ## check: make mutants for a fixed sample
 	$(MAKE) mutants MUTANT='^(fsm|lease|nonvoter|stale|verify)-'
 
-# docs/simulation.md. Seeds are random unless SEED says where to begin.
+# sim/README.md. Seeds are random unless SEED says where to begin.
 SEEDS ?= 100
 SEED  ?=
 SOAK  ?= 8h
@@ -87,7 +87,7 @@ search-soon: programs $(PYTHON_DEV)/$(MADE) ## faults: 100 random schedules and 
 	RAFTLOCK_SEED=$${RAFTLOCK_SEED:-$(COMMIT_SEED)} RAFTLOCK_SCHEDULES=100 RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
 		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)|^TestRandomElections$$' ./consensus ./sim ./sim/processes | grep -Ev '^ *(=== |--- PASS)'
 
-# docs/promise.md.
+# sim/promise/README.md.
 DEPTH   ?= 2
 LIMIT   ?= 1h
 WALK    ?= 1m

@@ -18,7 +18,7 @@ RACE_CPUS ?= 1
 RACE_TEST = CGO_ENABLED=1 RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
 	$(GO) test -race -cpu $(RACE_CPUS) -p $(AT_ONCE) -short -count=1 -vet=off -gcflags=all=-dwarf=false -timeout $(TEST_TIMEOUT)
 
-# The simulator changes voters' addresses, and the Raft library then has a harmless race (docs/raft-library.md).
+# The simulator changes voters' addresses, and the Raft library then has a harmless race (consensus/README.md).
 RACE_SIM = GORACE='suppressions="$(CURDIR)/sim/testdata/races.txt"' $(RACE_TEST)
 
 .PHONY: race-packages
