@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"strconv"
 	"syscall"
 	"testing"
 
@@ -114,4 +115,35 @@ os.splice(sockets[0].fileno(), pipe[1], 1)`
 			p.exits(76)
 		})
 	}
+}
+
+// The daemon outlives the run, so a warden that opened its locked pipe could not exit.
+func TestDaemonsLockedPipeDoesNotBlockTheExit(t *testing.T) {
+	t.Parallel()
+	needs.Programs(t, "python3")
+	const job = `
+import os, signal, socket, time
+signal.signal(signal.SIGTERM, signal.SIG_IGN)
+sockets, pipe, detached = socket.socketpair(), os.pipe(), os.pipe()
+if not os.fork():
+    os.setsid()
+    signal.alarm(120)
+    print(os.getpid(), flush=True)
+    os.closerange(0, 3)
+    os.write(detached[1], b"x")
+    os.splice(sockets[0].fileno(), pipe[1], 1)
+os.read(detached[0], 1)
+if not os.fork():
+    os.close(pipe[1])
+    time.sleep(120)`
+	_, socket := startAgent(t)
+	p := start(t, socket, "run", "--stop-timeout", "300ms", "a", "--", "python3", "-c", job)
+	daemon := p.line()
+	pid, err := strconv.Atoi(daemon)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer send(t, pid, syscall.SIGKILL)
+	p.exits(0)
+	awaitState(t, daemon, "S")
 }

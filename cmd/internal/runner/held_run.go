@@ -59,6 +59,7 @@ type heldRun struct {
 	interruptedAt      time.Duration  // when it did
 	endDaemons         bool           // the job was stopped or interrupted, so its daemons must end too
 	othersDue          bool           // stop signalled only the command; the others get SIGTERM when it exits
+	gone               bool           // the lock is lost, and may have another holder already
 	killed             bool
 	unkillableReported bool // the user was told that killed processes do not end
 	warned             bool // a warning about failed renewals is pending or printed
@@ -143,7 +144,7 @@ func (h *heldRun) supervise(exits <-chan os.Signal) error {
 			// A revoked lock cannot be renewed, so its current deadline is final.
 			h.stop(fmt.Errorf("%w%s", errRevoked, whyText(h.lock.Wanted())), h.lastKill())
 		case <-lost:
-			lost = nil
+			lost, h.gone = nil, true
 			h.stop(errGone, clock())
 		}
 	}
@@ -284,10 +285,20 @@ func (h *heldRun) stop(cause error, killAt time.Duration) {
 // has until SIGKILL.
 func (h *heldRun) holdPipes(chosen func(descendant) bool) (release func()) {
 	now := clock()
-	if h.killed || now < h.starvedUntil {
+	if !h.mayHoldPipes() {
 		return func() {}
 	}
 	return h.job.holdPipes(chosen, now+min(pipeTime(h.alarmAt-now), max((h.killAt-now)/4, pipeTimeUrgent)))
+}
+
+// mayHoldPipes is false after the first SIGKILL, while this process is starved, and if a daemon lives on. The
+// daemon could keep a pipe locked for ever, and this process cannot exit while it opens that pipe.
+func (h *heldRun) mayHoldPipes() bool {
+	if h.killed || clock() < h.starvedUntil {
+		return false
+	}
+	livesOn := func(d descendant) bool { return !h.mustEnd(d) }
+	return !h.job.ended || h.endDaemons || !slices.ContainsFunc(h.job.members(clock()), livesOn)
 }
 
 // terminate sends SIGTERM to the chosen processes that have not had it, and returns all chosen ones.
@@ -297,9 +308,13 @@ func (h *heldRun) terminate(chosen func(descendant) bool) []descendant {
 }
 
 // kill sends SIGKILL to the processes that must end, and returns them. The first call holds their pipes,
-// unless this process is starved, is late already, or was slow to send SIGTERM.
+// unless this process is late already, or was slow to send SIGTERM.
 func (h *heldRun) kill() []descendant {
-	if limit := pipeTime(h.alarmAt - h.killAt); !h.killed && h.stopTook < limit && clock() >= h.starvedUntil {
+	limit := pipeTime(h.alarmAt - h.killAt)
+	if h.gone {
+		limit = min(limit, pipeTimeUrgent)
+	}
+	if h.stopTook < limit && h.mayHoldPipes() {
 		defer h.job.holdPipes(h.mustEnd, h.killAt+limit)()
 	}
 	h.killed = true

@@ -15,7 +15,7 @@ import (
 const (
 	// pipeTimeMax is the longest time that a signal waits for the job's pipes to be opened.
 	pipeTimeMax = 250 * time.Millisecond
-	// pipeTimeUrgent is that limit for a SIGTERM which SIGKILL follows at once.
+	// pipeTimeUrgent is that limit for a SIGTERM which SIGKILL follows at once, and for both if the lock is gone.
 	pipeTimeUrgent = 100 * time.Millisecond
 	// starvedFor is how long a warden that woke up late holds no pipes. While it is starved, a millisecond
 	// of work can delay its signals by hundreds.

@@ -80,6 +80,7 @@ func TestWhichSignalsHoldPipes(t *testing.T) {
 		"no time for SIGTERM":    func(h *heldRun) { h.alarmAt = clock(); h.terminate(everybody) },
 		"a late SIGKILL":         func(h *heldRun) { h.killAt = clock() - pipeTimeMax; h.kill() },
 		"after a slow SIGTERM":   func(h *heldRun) { h.killAt, h.stopTook = clock(), pipeTimeMax; h.kill() },
+		"the lock is gone":       func(h *heldRun) { h.killAt, h.gone = clock()-pipeTimeUrgent, true; h.kill() },
 		"a repeated SIGKILL":     func(h *heldRun) { h.killAt, h.killed = clock(), true; h.kill() },
 	} {
 		t.Run(name, func(t *testing.T) {
