@@ -30,6 +30,8 @@ What is different:
 - Threads and tasks can share a Lock. One whose lock has expired never releases or extends the lock
   that another one has taken since, and never gets its fencing token. If one of them acquires
   the lock and another releases it, create a new Lock each time.
+- Release a lock without a timeout even if owned() is False, and catch LockNotOwnedError. Otherwise the
+  next acquire can raise SessionEndedError when an outage ends.
 - A nested with block that could only wait forever raises LockError.
 - A name in bytes is read as UTF-8. Bytes that are not printable become escapes, such as \\xff.
 - If the agent or the cluster does not answer, methods raise a RaftLockError, such as WaitTimeout.
