@@ -89,7 +89,7 @@ var endings = []ending{
 		// Go and Python have the agent's own deadline, so they are surely first only in the next row.
 		name: "outage-client-first", always: true, times: shortLease,
 		story: func(t *endingTrial) {
-			t.leader.Pause()
+			t.freeze(t.leader)
 			t.expectTold()
 			t.leader.Resume()
 		},
@@ -98,7 +98,7 @@ var endings = []ending{
 	{
 		name: "agent-paused", times: shortLease,
 		story: func(t *endingTrial) {
-			t.host.Pause()
+			t.freeze(t.host)
 			t.expectTold()
 			t.host.Resume()
 		},
@@ -163,10 +163,10 @@ var endings = []ending{
 		// raftlock run waits only 5 s for its agent, which a busy host cannot promise.
 		name: "restart-release-unanswered", always: true, clients: libraries, times: calm,
 		story: func(t *endingTrial) {
-			t.leader.Pause()
+			t.freeze(t.leader)
 			t.finishWork()
 			time.Sleep(moment) // the release reaches the leader's socket
-			t.host.Pause()
+			t.freeze(t.host)
 			t.leader.Resume()
 			time.Sleep(moment)
 			t.host.Kill()

@@ -98,6 +98,16 @@ func (t *endingTrial) pause() (resume func()) {
 	return func() { signal(syscall.SIGCONT) }
 }
 
+// freeze returns when an agent has stopped. On a busy host, it can answer a request after the signal was sent.
+func (t *endingTrial) freeze(agent *devagent.Member) {
+	agent.Pause()
+	t.await("the agent has stopped", func() bool {
+		stat, err := os.ReadFile("/proc/" + strconv.Itoa(agent.PID()) + "/stat")
+		t.must(err)
+		return strings.Contains(string(stat), ") T ")
+	})
+}
+
 func (t *endingTrial) takeAway() { t.cli("admin", "force-release", "--now", "--yes", lockName) }
 
 // expectRecords waits for these records, and watches for a moment that no more come.
