@@ -110,8 +110,12 @@ func TestFirstScreenSaysWhatRaftLockIsFor(t *testing.T) {
 		var links []string
 		p.Read(`[...document.querySelectorAll(".welcome a")].map((a) => a.getAttribute("href"))`, &links)
 		for _, link := range links {
-			_, err := os.Stat(filepath.Join(built, link))
+			page, anchor, _ := strings.Cut(link, "#")
+			text, err := os.ReadFile(filepath.Join(built, page))
 			must(t, err)
+			if anchor != "" && !strings.Contains(string(text), `id="`+anchor+`"`) {
+				t.Errorf("the first screen links to %s, which has no such heading", link)
+			}
 		}
 		p.ClickOn(".start")
 		arrives(p, "docs/quickstart.html")
