@@ -61,6 +61,31 @@ func (c *Client) endTimeline(ctx context.Context, w *wait, r Reply, outcome stri
 	})
 }
 
+// noteAttempt notes if x is meant to renew or release a hold. The caller holds mu.
+func (c *Client) noteAttempt(x *call) {
+	var request interface {
+		GetOwner() string
+		GetLock() string
+	}
+	switch {
+	case x.cmd.GetPlainRenew() != nil:
+		request = x.cmd.GetPlainRenew()
+	case x.cmd.GetPlainRelease() != nil:
+		request = x.cmd.GetPlainRelease()
+	case x.query.GetUpkeep(): // a request without a token looks it up first
+		request = x.query.GetGet()
+	case command.PlainAcquireOf(x.cmd) != nil:
+		request = command.PlainAcquireOf(x.cmd)
+	default:
+		return
+	}
+	id := fsm.PlainID(request.GetOwner(), request.GetLock())
+	if h, ok := c.holds.held[id]; ok && c.cfg.Clock() < h.deadline {
+		h.attempted = true
+		c.holds.held[id] = h
+	}
+}
+
 // noteRefused notes a refused renewal or release. If the hold is gone before its deadline, its owner was not late.
 func (c *Client) noteRefused(id fsm.ID, token uint64, code command.Code) {
 	if code != command.Code_CODE_NOT_HELD && code != command.Code_CODE_NOT_OWNER && code != command.Code_CODE_STALE_TOKEN {
@@ -83,6 +108,10 @@ func (c *Client) explainEnd(x hold, now time.Duration) {
 	case x.endedEarly:
 		r.Lapsed(s, explain.Unknown, now)
 	case now >= x.deadline:
-		r.Lapsed(s, cmp.Or(r.OutageBefore(x.deadline, x.ttl, now), explain.NotRenewed), now)
+		outage := r.OutageBefore(x.deadline, x.ttl, now)
+		if outage == explain.NoLeader.String() && !x.attempted { // a paused agent would not have seen an attempt
+			outage = ""
+		}
+		r.Lapsed(s, cmp.Or(outage, explain.NotRenewed), now)
 	}
 }

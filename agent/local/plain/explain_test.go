@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/explain"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 func TestTheLogExplainsAPlainLock(t *testing.T) {
@@ -68,6 +69,49 @@ func TestTheLogExplainsAPlainLock(t *testing.T) {
 			story(s)
 			if strings.Count(log.String(), want) != 1 {
 				t.Errorf("want once: %s\nin the log:\n%s", want, &log)
+			}
+		})
+	}
+}
+
+func TestAnOutageIsBlamedOnlyIfTheOwnerTried(t *testing.T) {
+	for _, c := range []struct {
+		name, want string
+		owner      func(*cluster)
+	}{
+		{"nothing", "not_renewed", func(*cluster) {}},
+		{"another lock", "not_renewed", func(s *cluster) { s.try(s.t.Context(), "y") }},
+		{"acquire", "no_leader", func(s *cluster) { s.try(s.t.Context(), "x") }},
+		{"renew", "no_leader", func(s *cluster) {
+			renew := &command.PlainRenew{Lock: "x", Owner: "o", Token: 1, TtlNanos: command.TTLNanosMin}
+			go func() {
+				_, _ = s.c.Propose(s.t.Context(), &command.Command{Kind: &command.Command_PlainRenew{PlainRenew: renew}})
+			}()
+		}},
+		{"release", "no_leader", func(s *cluster) {
+			go func() {
+				_, _ = s.c.Release(s.t.Context(), &command.PlainRelease{Lock: "x", Owner: "o", Token: 1}, Releaser{})
+			}()
+		}},
+		{"look up the token", "no_leader", func(s *cluster) {
+			get := &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: "x", Owner: "o"}}
+			go func() { _, _ = s.c.Query(s.t.Context(), &linkpb.Query{Upkeep: true, Query: get}) }()
+		}},
+	} {
+		withCluster(t, func(t *testing.T, s *cluster) {
+			var log bytes.Buffer
+			s.c.cfg.Explain = explain.New(slog.New(slog.NewTextHandler(&log, nil)), s.now())
+			s.c.cfg.Explain.LeaderAnswered(s.now())
+			s.try(t.Context(), "x")
+			s.grant(s.proposal())
+			s.c.LinkDown()
+			s.c.cfg.Explain.LinkLost()
+			c.owner(s)
+			synctest.Wait()
+			s.pass(time.Minute)
+			s.c.Count()
+			if !strings.Contains(log.String(), "lock=x token=1 cause="+c.want) {
+				t.Errorf("%s: want the cause %s in the log:\n%s", c.name, c.want, &log)
 			}
 		})
 	}

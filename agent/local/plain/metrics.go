@@ -37,6 +37,7 @@ type hold struct {
 	seen       time.Duration // when it was first acquired or renewed here; put sets it
 	applied    uint64        // the leader's applied index in its last answer; 0: not known
 	revoked    bool
+	attempted  bool         // its owner has tried to renew or release it here during this lease
 	endedEarly bool         // the leader has said before the deadline that the hold is gone
 	caller     audit.Caller // who acquired or renewed it last
 }
