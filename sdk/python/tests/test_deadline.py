@@ -410,3 +410,14 @@ def test_another_token_is_another_hold():
         c.agent.update(2)
         c.world.settle()
         want_lost(lock)
+
+
+def test_a_close_after_a_pause_reports_the_loss():
+    """The agent's deadline may be later, so it would record an ordinary close."""
+    with story() as c:
+        c.lock("a")
+        c.world.jump(SHARE)
+        c.core.close()
+        c.world.settle()
+        assert c.agent.sent()[-2:] == ["lost", "end"]
+        assert [m.release.cause for m in c.agent.log if m.release.lost] == [pb.HOLD_END_NOT_RENEWED]

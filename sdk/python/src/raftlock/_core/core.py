@@ -239,7 +239,7 @@ class Core:
                 self.converting.fail_unsupported()
             self.stream.enter(Phase.READY)
         else:
-            self.stream.enter(Phase.ENDING, *self.requests.cancels(), pb.SessionRequest(end=pb.End()))
+            self.stream.enter(Phase.ENDING, *self.requests.before_end(), pb.SessionRequest(end=pb.End()))
 
     def _refuse_requests(self, why: BaseException) -> None:
         """Reject further requests and drop all locks, without logging these intentional losses."""

@@ -145,9 +145,12 @@ class Requests:
         self.give_backs[seq] = GiveBack(seq, token, unanswered, named, cause)
         self._wake_sender()
 
-    def cancels(self) -> list[pb.SessionRequest]:
-        """Return the cancels and releases to send before End, for the reasons of GiveBack.named."""
-        return [give_back.message() for give_back in self.give_backs.values() if give_back.named]
+    def before_end(self) -> list[pb.SessionRequest]:
+        """Return the cancels and releases to send before End.
+
+        End alone would keep an unused lock for its minimum time, and record a lost one as released.
+        """
+        return [g.message() for g in self.give_backs.values() if g.named or g.token]
 
     def given_back(self, seq: int) -> None:
         """Complete a background release or cancel that the agent has confirmed."""
