@@ -97,7 +97,7 @@ var others = []string{
 	"disable-triggers", "routines", "liquibase", "changeset", // pg_dump, mysqldump, Liquibase
 	"enable-feature",                // prometheus
 	"without-lock", "without-guard", // examples
-	"python", // of protoc: --python_out
+	"python", "grpc", // of protoc: --python_out
 }
 
 // helps returns all flags of the programs, read from their help.
