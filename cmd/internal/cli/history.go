@@ -30,7 +30,7 @@ FROM and TO are when the leader began each commit, by its clock. A "?" is older 
   RELEASED       the holder released it; raftlock run does so even if its command failed
   SESSION_ENDED  the process exited, was killed or closed its client, without a release
   EXPIRED        the leader saw no renewal within the TTL
-  LOST           it was given up for want of a renewal, or at the end of its maximum time
+  LOST           it was given up, because it was not renewed or its maximum time had ended
   REVOKED        it was taken away, as by raftlock admin force-release
   CANCELLED      the client had stopped waiting for it
   CONVERTED      it became shared or exclusive, and goes on with a new token
