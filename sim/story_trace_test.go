@@ -46,8 +46,8 @@ func work(c *Cluster, name string) (context.Context, trace.Span) {
 // which they began.
 func lines(r *tracetest.SpanRecorder, of trace.Span) string {
 	below := map[trace.SpanID][]sdktrace.ReadOnlySpan{}
-	for _, s := range r.Ended() {
-		if s.SpanContext().TraceID() == of.SpanContext().TraceID() {
+	for _, s := range r.Started() {
+		if s.SpanContext().TraceID() == of.SpanContext().TraceID() && !s.EndTime().IsZero() {
 			below[s.Parent().SpanID()] = append(below[s.Parent().SpanID()], s)
 		}
 	}
