@@ -18,6 +18,7 @@ func (d *downlink) receive() {
 		if err != nil {
 			return
 		}
+		d.confirmation = consensus.Confirmation{} // its round may have begun before this message arrived
 		for _, f := range frames {
 			if !d.handle(f) {
 				return

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -38,6 +39,8 @@ type downlink struct {
 	// gets and upkeepGets have the reads of single locks that answerGets has not taken yet.
 	gets, upkeepGets chan pendingGet
 	largeTurn        chan struct{} // semaphore for sendAnswers
+	// confirmation is shared by the reads of the current message, and zero before the first. Only the link's reader uses it.
+	confirmation consensus.Confirmation
 
 	// The leader's mutex guards these. See Agents.
 	heard   *linkpb.Beat  // arrival time of heard, or the link's start before any heartbeat

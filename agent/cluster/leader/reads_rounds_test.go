@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -77,10 +78,6 @@ func (l *timedLink) Send(frames []*link.Down) error {
 	return l.sidecar.Send(frames)
 }
 
-func (s *sidecar) answerTo(id uint64) *linkpb.QueryAnswer {
-	return s.await(func(f *link.Down) bool { return f.GetQuery().GetId() == id }).GetQuery()
-}
-
 func TestReadWaitsForTheRunningRoundAndItsOwn(t *testing.T) {
 	for _, round := range []time.Duration{2 * time.Millisecond, 30 * time.Millisecond} {
 		withFollower(t, round, func(t *testing.T, v *voter, _ *follower) {
@@ -97,7 +94,7 @@ func TestReadWaitsForTheRunningRoundAndItsOwn(t *testing.T) {
 			}
 			var longest time.Duration
 			for id, arrived := range arrivedAt {
-				a := host.answerTo(id)
+				a := host.answer(id)
 				if !a.GetOk() {
 					t.Fatalf("read %d has failed: %v", id, a)
 				}
@@ -124,10 +121,10 @@ func TestReadIsNotAnsweredByAnEarlierRound(t *testing.T) {
 		time.Sleep(time.Millisecond)
 		f.term.Add(1)
 		after := host.postQuery(get("x"))
-		if a := host.answerTo(before); !a.GetOk() {
+		if a := host.answer(before); !a.GetOk() {
 			t.Errorf("the read from before the election has failed: %v", a)
 		}
-		if a := host.answerTo(after); a == nil || a.Ok {
+		if a := host.answer(after); a == nil || a.Ok {
 			t.Errorf("the read from after the election was not refused: %v", a)
 		}
 	})
@@ -147,8 +144,23 @@ func TestReadSeesWhatWasCommittedBeforeItArrived(t *testing.T) {
 			reads[lock] = host.postQuery(get(lock))
 		}
 		for lock, id := range reads {
-			if a := host.answerTo(id); len(a.GetLocks()) != 1 {
+			if a := host.answer(id); len(a.GetLocks()) != 1 {
 				t.Errorf("%s was taken before its read arrived, but the answer is %v", lock, a)
+			}
+		}
+	})
+}
+
+func TestReadsOfOneMessageShareARound(t *testing.T) {
+	const round = 2 * time.Millisecond
+	withFollower(t, round, func(t *testing.T, v *voter, _ *follower) {
+		host := v.host("h")
+		message := slices.Repeat([]*link.Up{{Frame: &linkpb.Up_Query{Query: get("x")}}}, readsMax)
+		for sent := readsMax; sent <= 20*readsMax; sent += readsMax {
+			host.up <- message
+			time.Sleep(round)
+			if got := len(host.frames(func(f *link.Down) bool { return f.GetQuery().GetOk() })); got != sent {
+				t.Fatalf("after one round, %d of %d reads are answered", got, sent)
 			}
 		}
 	})
