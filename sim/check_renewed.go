@@ -36,8 +36,8 @@ func (c *renewedCheck) see(at time.Duration, o any) string {
 		}
 	case *committed:
 		for _, x := range o.changes {
-			if x.Former != 0 {
-				c.revoked[x.Token] = c.revoked[x.Former]
+			if x.Former != 0 && c.revoked[x.Former] {
+				c.revoked[x.Token] = true
 			}
 		}
 		var wrong string
