@@ -37,7 +37,7 @@ func (f *follower) AskVoter(context.Context, consensus.ServerID, string, *consen
 	return consensus.Voter{}, errors.ErrUnsupported
 }
 
-// withFollower runs test on virtual time, with two voters. A confirm round takes roundTrip, and a commit no time.
+// withFollower runs test on virtual time, with two voters. A confirm round takes roundTrip.
 func withFollower(t *testing.T, roundTrip time.Duration, test func(*testing.T, *voter, *follower)) {
 	synctest.Test(t, func(t *testing.T) {
 		v, f := newVoter(t), &follower{roundTrip: roundTrip}
@@ -132,16 +132,20 @@ func TestReadIsNotAnsweredByAnEarlierRound(t *testing.T) {
 
 // Both reads arrive during another link's round, and share the next.
 func TestReadSeesWhatWasCommittedBeforeItArrived(t *testing.T) {
-	withFollower(t, 4*time.Millisecond, func(t *testing.T, v *voter, _ *follower) {
+	const round = 200 * time.Millisecond
+	withFollower(t, round, func(t *testing.T, v *voter, _ *follower) {
 		host := v.host("h")
 		v.host("other").postQuery(get("x"))
-		reads := map[string]uint64{}
+		reads, began := map[string]uint64{}, time.Now()
 		for i := range 2 {
 			time.Sleep(time.Millisecond)
 			lock := fmt.Sprint("lock", i)
 			v.apply(&command.Command{Kind: &command.Command_PlainAcquire{
 				PlainAcquire: &command.PlainAcquire{Lock: lock, Owner: "o", TtlNanos: uint64(time.Hour), Identity: "u"}}})
 			reads[lock] = host.postQuery(get(lock))
+		}
+		if took := time.Since(began); took >= round {
+			t.Fatalf("the commits took %v, so the reads share no round", took)
 		}
 		for lock, id := range reads {
 			if a := host.answer(id); len(a.GetLocks()) != 1 {
