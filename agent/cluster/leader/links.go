@@ -37,7 +37,7 @@ type downlink struct {
 	upkeep   chan struct{} // semaphore for reads on behalf of a release or renewal
 	watches  chan struct{} // semaphore for long polls
 	// gets and upkeepGets have the reads of single locks that answerGets has not taken yet.
-	gets, upkeepGets chan pendingGet
+	gets, upkeepGets chan *pendingGet
 	largeTurn        chan struct{} // semaphore for sendAnswers
 	// confirmation is shared by the reads of the current message, and zero before the first. Only the link's reader uses it.
 	confirmation consensus.Confirmation
@@ -68,7 +68,7 @@ func (l *Leader) Serve(hello *linkpb.Hello, conn link.DownConn) {
 		conn.Close()
 		return
 	}
-	d.gets, d.upkeepGets, d.largeTurn = make(chan pendingGet, readsMax), make(chan pendingGet, readsMax), make(chan struct{}, 1)
+	d.gets, d.upkeepGets, d.largeTurn = make(chan *pendingGet, readsMax), make(chan *pendingGet, readsMax), make(chan struct{}, 1)
 	d.reading.Go(func() { d.answerGets(d.gets) })
 	d.reading.Go(func() { d.answerGets(d.upkeepGets) })
 	d.serve(d.receive)

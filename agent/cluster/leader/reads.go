@@ -31,7 +31,7 @@ func (d *downlink) answerQuery(q *linkpb.Query) bool {
 		if d.confirmation == (consensus.Confirmation{}) {
 			d.confirmation = d.leader.leadership.BeginConfirm()
 		}
-		gets <- pendingGet{q, d.confirmation} // never blocks: it has room for all its slots
+		gets <- &pendingGet{q, d.confirmation} // never blocks: it has room for all its slots
 		return true
 	}
 	l := d.leader
@@ -85,10 +85,10 @@ type pendingGet struct {
 }
 
 // answerGets answers the reads of each confirm round as a batch, which shares one view of the state and one message.
-func (d *downlink) answerGets(gets <-chan pendingGet) {
-	var first pendingGet // of the next batch, or zero
+func (d *downlink) answerGets(gets <-chan *pendingGet) {
+	var first *pendingGet // of the next batch, or nil
 	for d.ctx.Err() == nil {
-		if first.query == nil {
+		if first == nil {
 			select {
 			case first = <-gets:
 			case <-d.Done():
@@ -103,7 +103,7 @@ func (d *downlink) answerGets(gets <-chan pendingGet) {
 }
 
 // takeRound returns first and the queued reads of the same round. If it has also taken a read of a later round, that is next.
-func takeRound(first pendingGet, gets <-chan pendingGet) (batch []*linkpb.Query, next pendingGet) {
+func takeRound(first *pendingGet, gets <-chan *pendingGet) (batch []*linkpb.Query, next *pendingGet) {
 	batch = append(batch, first.query)
 	for len(gets) > 0 {
 		get := <-gets
@@ -112,7 +112,7 @@ func takeRound(first pendingGet, gets <-chan pendingGet) (batch []*linkpb.Query,
 		}
 		batch = append(batch, get.query)
 	}
-	return batch, pendingGet{}
+	return batch, nil
 }
 
 func (d *downlink) answerBatch(batch []*linkpb.Query, answer func(*linkpb.Query) *linkpb.QueryAnswer) {
