@@ -32,8 +32,20 @@ install -D -m 0644 deploy/systemd/raftlock.sysusers.conf "$root$prefix/lib/sysus
 mkdir -p "$root/etc/raftlock" # for what the agent is told; its mode stays as it is
 
 # The pages that the unit's Documentation= refers to, and the files for Prometheus and Grafana.
-install -d "$root$prefix/share/doc/raftlock"
-install -m 0644 docs/*.{md,svg,png,yaml} deploy/observe/{alerts.yaml,dashboard.json} "$root$prefix/share/doc/raftlock"
+docs=$root$prefix/share/doc/raftlock
+install -d "$docs"
+install -m 0644 docs/*.{md,svg,png,yaml} deploy/observe/{alerts.yaml,dashboard.json} "$docs"
+
+# readme DIRECTORY PAGE: install a page that the source keeps beside its code, and correct the links from and to it.
+readme() {
+	sed -E 's,]\((\.\./)+docs/,](,g' "$1/README.md" >"$docs/$2"
+	sed -i "s,](\.\./$1/README\.md,]($2,g" "$docs"/*.md
+}
+readme consensus raft-library.md
+readme examples/payment payment.md
+readme sim simulation.md
+readme sim/promise promise.md
+sed -i 's,](\.\./README\.md,](simulation.md,' "$docs/promise.md"
 
 # complete SHELL FILE: install the completion script that the CLI generates.
 complete() {

@@ -61,6 +61,19 @@ func TestInstallScript(t *testing.T) {
 			t.Errorf("a page shows %s: %v", name, err)
 		}
 	}
+	// The source keeps the linked pages beside their code, and in a package they are beside the others.
+	for page, linked := range map[string]string{
+		"faq.md": "payment.md", "design.md": "raft-library.md", "how-tested.md": "promise.md",
+		"promise.md": "simulation.md", "payment.md": "fencing.md",
+	} {
+		docs := filepath.Join(to, "usr/share/doc/raftlock")
+		if text, err := os.ReadFile(filepath.Join(docs, page)); err != nil || !strings.Contains(string(text), "]("+linked) {
+			t.Errorf("the installed %s has no link to %s: %v", page, linked, err)
+		}
+		if _, err := os.Stat(filepath.Join(docs, linked)); err != nil {
+			t.Error(err)
+		}
+	}
 	n := 0
 	for _, b := range blocks("docs/install.md", read(t, "docs/install.md")) {
 		for line := range strings.Lines(b.text) {
