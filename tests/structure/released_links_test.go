@@ -10,7 +10,8 @@ import (
 
 // releasedLinks are the places in the manual that a release names in an alert, an error, a help text,
 // a unit, the chart, a manifest, an example or the documentation of a public API. Those are still in use
-// somewhere, so no entry may ever go. Comments for maintainers do not count.
+// somewhere, so no entry may ever go. Comments for maintainers do not count, and neither do the relative links
+// of a README, which lead into its own release.
 var releasedLinks = map[string]string{
 	"README.md":   "",
 	"adapters.md": "",
