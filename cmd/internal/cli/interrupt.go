@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 	"time"
 
@@ -28,15 +29,17 @@ func interruptible(ctx context.Context) (context.Context, func()) {
 			signal.Notify(signals, s)
 		}
 	}
+	// A second Stop would return while the first still delivers signals, to a channel that is then closed.
+	stop := sync.OnceFunc(func() { signal.Stop(signals) })
 	go func() {
 		defer close(idle)
 		if s, ok := <-signals; ok {
 			cancel(interruptedBy{s.(syscall.Signal)})
-			signal.Stop(signals) // a second signal kills the process
+			stop() // a second signal kills the process
 		}
 	}()
 	return ctx, func() {
-		signal.Stop(signals)
+		stop()
 		close(signals) // a signal that has arrived still becomes the cause
 		<-idle
 		cancel(nil)
