@@ -263,6 +263,8 @@ func TestReadsDoNotHoldUpCommands(t *testing.T) {
 			shop, begin := v.connect(slow, "a"), &linkpb.Position{Index: v.node.AppliedIndex()}
 			shop.takeLargeLocks()
 			time.Sleep(time.Second)
+			// If lists took no time, the first answers could overtake the later queries, which the pace would then hold back.
+			v.readingTakes.Store(int64(time.Microsecond))
 			asked := map[*sidecar]uint64{}
 			for i := range 50 {
 				s := v.connect(slow, fmt.Sprint(i))
