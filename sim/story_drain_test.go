@@ -50,7 +50,9 @@ func TestStoryDrainedLeaderIsReplaced(t *testing.T) {
 // A follower's replica learns of a grant after its caller does. A drain counts the lock all the same.
 func TestStoryDrainRightAfterAGrant(t *testing.T) {
 	story(t, func(c *Cluster) {
+		time.Sleep(5 * time.Second) // until every replica can answer reads
 		m := c.anyFollower()
+		m.Host.Disk.Stall(time.Second) // so that this one lacks the grant
 		c.sharePlain(c.plainAPI(m), "me")
 		if r := c.drain(m); r.Ready || r.Holds != 1 {
 			c.Fatal("drained: %v", r)
