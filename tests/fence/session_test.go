@@ -94,7 +94,7 @@ func code(err error) string {
 }
 
 // errorLine finds the code in the errors of psql, mysql and redis-cli.
-var errorLine = regexp.MustCompile(`(?m)ERROR:  (\w{5}):|^ERROR \d+ \((\w{5})\)|^(RL00\d|ERR|WRONGTYPE) `)
+var errorLine = regexp.MustCompile(`(?m)ERROR:  (\w{5}):|^ERROR \d+ \((\w{5})\)|^(RL00\d|ERR|LOADING|WRONGTYPE) `)
 
 const endOfAnswer = "end-of-answer"
 

@@ -180,18 +180,24 @@ func startMySQL(t testing.TB) store {
 }
 
 func startRedis(t testing.TB) store {
+	s, _ := startRedisIn(t, devagent.NewServerHome(t))
+	return s
+}
+
+// startRedisIn takes further arguments of the server.
+func startRedisIn(t testing.TB, h devagent.ServerHome, args ...string) (store, *os.Process) {
 	server, program := "redis-server", "redis-cli"
 	if otherStores != "" {
 		server, program = filepath.Join(otherStores, "valkey-server"), filepath.Join(otherStores, "valkey-cli")
 	}
 	needs.Programs(t, server, program)
-	h := devagent.NewServerHome(t)
 	s := store{Kind: redis, Socket: filepath.Join(h.Dir, "socket")}
-	devagent.Run(t, h.Command(server, "--port", "0", "--unixsocket", s.Socket, "--save", ""))
+	cmd := h.Command(append([]string{server, "--port", "0", "--unixsocket", s.Socket, "--save", ""}, args...)...)
+	devagent.Run(t, cmd)
 	s.Client = []string{program, "-s", s.Socket}
 	s.awaitAnswer(t, "PING")
 	s.Script = s.connect(t).run("SCRIPT LOAD " + s.quote(source(t, redis)))
-	return s
+	return s, cmd.Process
 }
 
 // A group runs subtests side by side. They mostly wait, so they are not limited to the number of cores.
