@@ -42,8 +42,14 @@ const (
 type RaftLockClient interface {
 	// Session is the stream that a process keeps open while it holds or waits for locks. The first
 	// request is Open, Resume or Join. If the stream breaks, the session lives until its lease
-	// expires, and the client resumes it with its id and secret. The client gives each request a
+	// expires, and the client can resume it with its id and secret. The client gives each request a
 	// sequence number, so retries are always safe.
+	//
+	// Generated stubs are enough to hold a lock that the agent renews. Use one stream for each lock:
+	// send Open and Acquire without waiting for Attached, then Beat regularly, and End when the work
+	// has stopped. Such a client needs no acknowledgements and never resumes, so it loses its lock
+	// when the stream breaks, as in a restart of the agent. It must check the holder deadline itself.
+	// docs/grpc.md lists its duties, and sdk/DUTIES.md those of a client that resumes.
 	Session(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SessionRequest, SessionResponse], error)
 	// Get, List and Status read; repeating them is always safe.
 	Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*GetResponse, error)
@@ -230,8 +236,14 @@ func (c *raftLockClient) AskRelease(ctx context.Context, in *AskReleaseRequest, 
 type RaftLockServer interface {
 	// Session is the stream that a process keeps open while it holds or waits for locks. The first
 	// request is Open, Resume or Join. If the stream breaks, the session lives until its lease
-	// expires, and the client resumes it with its id and secret. The client gives each request a
+	// expires, and the client can resume it with its id and secret. The client gives each request a
 	// sequence number, so retries are always safe.
+	//
+	// Generated stubs are enough to hold a lock that the agent renews. Use one stream for each lock:
+	// send Open and Acquire without waiting for Attached, then Beat regularly, and End when the work
+	// has stopped. Such a client needs no acknowledgements and never resumes, so it loses its lock
+	// when the stream breaks, as in a restart of the agent. It must check the holder deadline itself.
+	// docs/grpc.md lists its duties, and sdk/DUTIES.md those of a client that resumes.
 	Session(grpc.BidiStreamingServer[SessionRequest, SessionResponse]) error
 	// Get, List and Status read; repeating them is always safe.
 	Get(context.Context, *GetRequest) (*GetResponse, error)
