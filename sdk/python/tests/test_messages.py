@@ -8,6 +8,7 @@ from conftest import eventually
 from fake import SECOND, pb, story
 
 import raftlock
+from raftlock._rpc import DEADLINE_EXCEEDED, UNAVAILABLE, RpcError
 
 
 def test_a_refused_try_names_the_lock_and_its_holder():
@@ -119,3 +120,41 @@ def test_a_loss_names_the_outage(reach, ending):
         c.world.run(10)
         with pytest.raises(raftlock.LostError, match=f"'a', its deadline passed{ending}$"):
             held.release()
+
+
+@pytest.mark.parametrize(
+    ("reach", "timeout", "ending"),
+    [
+        (pb.REASON_NO_LEADER, raftlock.NoLeaderError, " while the agent could reach no leader"),
+        (pb.REASON_NO_QUORUM, raftlock.NoQuorumError, " while the agent could reach no quorum"),
+        (pb.REASON_OK, raftlock.WaitTimeout, ": no answer yet from the agent"),
+        (None, raftlock.WaitTimeout, ": no connection to the agent: no answer yet"),
+    ],
+)
+def test_an_agent_that_is_back_is_not_called_missing(
+    reach: int | None, timeout: type[Exception], ending: str
+) -> None:
+    with story() as c:
+        held, c.agent.away = c.lock("a"), True
+        c.agent.break_stream()
+        c.world.run(1)
+        c.agent.away, c.agent.shy, c.agent.silent = False, True, True
+        c.world.run(1)
+        if reach is not None:
+            c.agent.say(reach=pb.Reach(reason=reach))
+        with pytest.raises(timeout) as raised:
+            c.lock("b", timeout=10)
+        assert "nobody listens" not in f"{raised.value} {c.core.stream.outage()}"
+        with pytest.raises(raftlock.LostError, match=f"'a', its deadline passed{ending}$"):
+            held.release()
+
+
+def test_a_read_does_not_blame_an_earlier_dial(monkeypatch: pytest.MonkeyPatch) -> None:
+    errors = [RpcError(UNAVAILABLE, "nobody listens", unsent=True), RpcError(DEADLINE_EXCEEDED, "")]
+
+    def fail(*_: object) -> None:
+        raise errors.pop(0)
+
+    monkeypatch.setattr("raftlock._calls.call_once", fail)
+    with story() as c, pytest.raises(raftlock.WaitTimeout, match="get 'a': no answer from the agent"):
+        c.get("a")

@@ -75,10 +75,10 @@ def call_error(err: RpcError, doing: str, path: str, obstacle: str) -> RaftLockE
     if info is not None:
         applied = "no" if info.metadata.get("applied") == "no" else "unknown"
         return error_for_name(info.reason, f"{doing}: {err.text}", applied=applied)
+    if err.status == DEADLINE_EXCEEDED:  # this attempt has connected, unlike the one that met the obstacle
+        return WaitTimeout(f"{doing}: no answer from the agent at {path}")
     if obstacle:
         return WaitTimeout(f"{doing}: no connection to the agent at {path}: {obstacle}")
-    if err.status == DEADLINE_EXCEEDED:
-        return WaitTimeout(f"{doing}: no answer from the agent at {path}")
     if err.status == UNIMPLEMENTED:
         return UnsupportedError(f"{doing}: {wrong_socket(err) or OLD_AGENT}")
     return UnnamedError(f"{doing}: gRPC status {err.status}: {err.text}", applied="unknown")

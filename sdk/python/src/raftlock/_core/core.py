@@ -187,8 +187,7 @@ class Core:
         The exponential backoff is capped at the heartbeat interval, so that the session resumes before its
         lease expires. jitter is a random number from [0, 1).
         """
-        self.stream.enter(Phase.DOWN)
-        self.stream.why_down = why
+        self.stream.down(why)
         self.requests.note_unavailable()
         upper = max(REDIAL_MIN, min(REDIAL_MAX, self._heartbeat_interval()))
         if self._attempts < 7:

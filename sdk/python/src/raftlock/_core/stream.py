@@ -39,6 +39,7 @@ class Stream:
         self.first: list[pb.SessionRequest] = []  # messages to send first in this phase
         self.number = 0  # the first stream has number 1
         self.why_down = ""  # why there is no stream
+        self._dial_failed = False  # why_down is the error of a dial, and not of a stream
         # Whether the agent can reach a leader and a quorum, as last reported on this stream.
         self.reach: int = pb.REASON_UNSPECIFIED
         # The agent is 0.1.0: it supports only exclusive locks, and ignores other requests.
@@ -52,7 +53,14 @@ class Stream:
         """Begin the next stream."""
         self.number += 1
         self.reach = pb.REASON_UNSPECIFIED
+        if self._dial_failed:
+            self.why_down = ""  # this dial has succeeded
         self.enter(Phase.ATTACHING)
+
+    def down(self, why: str) -> None:
+        """Note why the stream has ended, or why the next one could not be opened."""
+        self.why_down, self._dial_failed = why, self.phase is Phase.DOWN
+        self.enter(Phase.DOWN)
 
     def enter(self, phase: Phase, *first: pb.SessionRequest) -> None:
         """Enter a phase, and queue `first` as its opening messages."""
@@ -81,6 +89,10 @@ class Stream:
         """Return the text `doing`, followed by the connection error if the agent is not connected."""
         if self.phase in (Phase.READY, Phase.ENDING):
             return doing
+        if self.phase is not Phase.DOWN and self.reach != pb.REASON_UNSPECIFIED:  # the agent has spoken
+            if self.reach in CLUSTER_UNAVAILABLE:
+                return doing
+            return f"{doing}: no answer yet from {self._where}"
         return f"{doing}: no connection to {self._where}: {self.why_down or 'no answer yet'}"
 
     def why_expired(self) -> str:
