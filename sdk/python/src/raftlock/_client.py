@@ -123,6 +123,7 @@ class Client(Calls):
     """
 
     _grace = DEFAULT_GRACE  # for a client that an older release has pickled
+    _sessions_outlive_close = False  # see Session.close
 
     def __init__(
         self,
@@ -557,5 +558,6 @@ class Client(Calls):
             lease_on_exit=self._lease_on_exit,
             where=f"the agent at {socket_path(given)}",
         )
+        session.outlives_close = self._sessions_outlive_close
         session.start()
         return session

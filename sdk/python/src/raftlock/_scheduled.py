@@ -85,7 +85,8 @@ def scheduled(
     at_most: the job's maximum time, after which it loses the lock, so that a job that hangs does not block
     all later runs. current_lock().extend gives it more time. The lock's TTL is a quarter longer than at_most
     (10 s to 24 h), so the lock outlasts an outage, and stays taken for that long if the host dies. Without
-    at_most the TTL is 10 s, and a longer outage lets another host run the job beside this one.
+    at_most the TTL is 10 s, and a longer outage lets another host run the job beside this one. If the job
+    ends during an outage, its lock is released afterwards, provided that this process still runs.
 
     timeout: how long to wait for an agent and a leader. After that, the call raises a
     TimeoutError, and the job does not run. Other errors are those of Client.try_lock.
@@ -119,6 +120,7 @@ def scheduled(
         def call(*args: Any, **kwargs: Any) -> Any:
             with contextlib.ExitStack() as unless_granted:
                 client = unless_granted.enter_context(Client(socket, ttl=ttl))
+                _release_after_outage(client)
                 try:
                     held = client.try_lock(
                         name, hold_at_least=at_least, hold_at_most=at_most, timeout=timeout
@@ -140,6 +142,7 @@ def scheduled(
         async def call_async(*args: Any, **kwargs: Any) -> Any:
             async with contextlib.AsyncExitStack() as unless_granted:
                 client = await unless_granted.enter_async_context(AsyncClient(socket, ttl=ttl))
+                _release_after_outage(client._client)
                 try:
                     held = await client.try_lock(
                         name, hold_at_least=at_least, hold_at_most=at_most, timeout=timeout
@@ -156,6 +159,14 @@ def scheduled(
         return call_async if is_async(job) else call
 
     return decorate
+
+
+def _release_after_outage(client: Client) -> None:
+    """Let a job's client free its lock even if it is closed during an outage.
+
+    Otherwise all hosts would skip the job for its long TTL. A try that has timed out may hold the lock too.
+    """
+    client._sessions_outlive_close = True
 
 
 class _Run:

@@ -106,8 +106,9 @@ class Session:
         self._where = where
         self._lease_on_exit = lease_on_exit
         self._exit_time_left = EXIT_TIMEOUT * SECOND
-        # Set by a finalizer, which cannot wait. The watch thread then closes the session.
+        # Set if nobody waits for the session's end. The watch thread then tries for one TTL to close it.
         self.abandoned = False
+        self.outlives_close = False  # see close
         self._dropped: deque[weakref.KeyedRef[Hold, Any]] = deque()  # see warn_if_dropped
         self._dropped_at: deque[tuple[int, Hold]] = deque()  # those that the watch thread has seen
         self._blocked_since: dict[str, int] = {}  # the locks that are waited for in this outage
@@ -203,10 +204,14 @@ class Session:
         """End the session and stop its threads.
 
         If Open was never answered, no locks were granted, so this does not wait for the agent.
+        With outlives_close, the threads go on trying if the agent has not confirmed the end in time.
         """
         self.start_close()
         self.wait(self.core.ended, timeout if self.core.opened.is_set() else 0)
-        self.stop(SessionEndedError("closed"))
+        if self.outlives_close and self.core.opened.is_set() and not self.core.ended.is_set():
+            self.abandoned = True
+        else:
+            self.stop(SessionEndedError("closed"))
 
     def stop(self, cause: BaseException) -> None:
         """End the session locally, and wait for its threads to close the stream and exit."""
