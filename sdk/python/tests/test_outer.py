@@ -44,7 +44,7 @@ def test_the_wait_fails(other: FakeClient, when: str, several: bool) -> None:
         other.world.jump(20 * SECOND)
     with outage(other, 0 if when == "a moment later" else 60) as c:
         c.world.after(3.01, lambda: other.world.jump(60 * SECOND))
-        with pytest.raises(raftlock.SessionEndedError):
+        with pytest.raises(raftlock.SessionEndedError, match="lock 'outer' was lost: release it"):
             c.lock_all(["inner"]) if several else c.lock("inner")
         c.world.settle()
         assert not c.agent.holder("inner")
@@ -105,7 +105,8 @@ def test_a_redis_lock_with_a_timeout(
     monkeypatch.setattr(client, "acquire", after_a_stop)
     other.lock("outer")
     lock = redis_lock.Lock(client, "outer/redis", timeout=60)
-    with pytest.raises(raftlock.NoLeaderError) if lost else contextlib.nullcontext(), lock:
+    failing = pytest.raises(raftlock.NoLeaderError, match="lock 'outer' was lost: release it")
+    with failing if lost else contextlib.nullcontext(), lock:
         assert not lost
     assert not lock.locked()
 

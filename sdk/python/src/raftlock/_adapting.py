@@ -114,6 +114,12 @@ class Holds(Generic[H]):
             return None
         return last.get(other)
 
+    def outside_block(self, caller: Caller) -> list[H]:
+        """Return the holds that this caller took itself, or none while it is inside a with block."""
+        if self.in_block(caller):
+            return []
+        return [hold for taker, hold in self._taken.copy().values() if taker is caller]
+
     def in_block(self, caller: Caller) -> bool:
         return caller in self._blocks
 

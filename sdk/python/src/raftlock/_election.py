@@ -170,8 +170,8 @@ class Election:
         """Wait until this process leads, and return the lock of its term. Releasing it ends the term.
 
         value is published to observers. If this process already leads, the call only updates the value,
-        and returns the existing handle, which only one with block can use. The timeout and the errors
-        are those of Client.lock.
+        and returns the existing handle, which only one with block can use. If the last term was lost, the
+        call releases its handle. The timeout and the errors are those of Client.lock.
         """
         left, metadata, term = time_left(timeout, boottime), _metadata(value), self._term
         if term is not None and term.valid():
@@ -181,6 +181,8 @@ class Election:
             except RaftLockError:
                 if term.valid():
                     raise
+        if isinstance(term, Lock):
+            term.start_release()  # an unreleased lost lock would make the wait fail after an outage
         with campaigning():
             term = self._term = self._client.lock(
                 self._name, ttl=self._ttl, timeout=left(), metadata=metadata, hold_at_most=self._at_most
@@ -321,6 +323,8 @@ class AsyncElection:
             except RaftLockError:
                 if term.valid():
                     raise
+        if isinstance(term, AsyncLock):
+            term.start_release()  # an unreleased lost lock would make the wait fail after an outage
         with campaigning():
             term = self._term = await self._client.lock(
                 self._name, ttl=self._ttl, timeout=left(), metadata=metadata, hold_at_most=self._at_most

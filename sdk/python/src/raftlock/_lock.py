@@ -247,6 +247,14 @@ class BaseHandle:
         with self._session.mutex:
             self._session.core.locking.undo(self._hold)
 
+    def _release_if_lost(self) -> None:
+        """For an adapter that reports a loss to the lock's taker, who may then never call release.
+
+        An unreleased lost lock would make the taker's next wait fail after an outage.
+        """
+        if self._hold.lost.is_set():
+            self.start_release()
+
     def _give_up(self, how: Callable[..., object]) -> None:
         self._session.apply(partial(how, self._hold, entry=self._entry), (self._hold, self._entry))
 

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextvars import ContextVar
 
 from raftlock._clock import Clock
+from raftlock._errors import RaftLockError
 from raftlock._session import running_sessions
 from raftlock._work import running_work
 
@@ -46,13 +47,22 @@ class OuterLocks:
         self._sessions = [] if _campaigning.get() else running_sessions()
         self._began = clock()
 
-    def lost(self) -> bool:
-        """Whether an outage or a pause has cost one of them, and its handle is not released yet."""
+    def lost(self) -> str | None:
+        """Return the name of one that was lost to an outage or a pause, and is not released yet."""
         jobs = [work.lock._hold.caller for work in self._works if not work.over.is_set()]
         callers = [*self._callers, *(caller() for caller in jobs if caller)]
         for session in self._sessions:
             with session.mutex:
                 now = session.core.clock()
-                if any(session.core.holds.lapsed(caller, self._began, now) for caller in callers):
-                    return True
-        return False
+                for caller in callers:
+                    if name := session.core.holds.lapsed(caller, self._began, now):
+                        return name
+        return None
+
+
+def name_lost_lock(err: BaseException, name: str) -> BaseException:
+    """Add to a wait's error which lost lock kept it from queueing again, and return that error."""
+    advice = f"lock {name!r} was lost: release it before you wait again"
+    if isinstance(err, RaftLockError) and advice not in err.detail:
+        err._set_detail(f"{err.detail}; {advice}")
+    return err

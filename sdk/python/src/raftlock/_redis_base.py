@@ -33,7 +33,7 @@ from raftlock._errors import (
 )
 from raftlock._lock import Lock as Handle
 from raftlock._log import log
-from raftlock._outer import OuterLocks
+from raftlock._outer import OuterLocks, name_lost_lock
 from raftlock._plain import PlainLock
 from raftlock._requeue import REQUEUE_PAUSE
 from raftlock._session import on_session_thread
@@ -181,9 +181,9 @@ class Attempt:
 
     def _check_outer_locks(self) -> None:
         """End a wait that an outage has interrupted, if the caller has lost another lock meanwhile."""
-        if self._outage is not None and self._outer.lost():
+        if self._outage is not None and (lost := self._outer.lost()):
             self._outage.applied = "unknown"  # a later request may have got the lock
-            raise self._outage
+            raise name_lost_lock(self._outage, lost)
 
     def _requests(self) -> Iterator[dict[str, Any]]:
         """Yield the arguments for each acquire attempt, until blocking_timeout is used up."""
@@ -349,6 +349,15 @@ class BaseLock(Generic[C]):
 
     def _locked(self) -> bool:
         return self._client.get(as_text("name", self.name)).held
+
+    def _report_owned(self, hold: Hold | None, own: list[Hold]) -> bool:
+        """Answer a call of owned. If the answer is False, release the lost handles among `own`."""
+        if self._owned(hold):
+            return True
+        for each in own:
+            if isinstance(each.grant, Handle):
+                each.grant._release_if_lost()
+        return False
 
     def _owned(self, hold: Hold | None) -> bool:
         if hold is None:

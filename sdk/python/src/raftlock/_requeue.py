@@ -13,7 +13,7 @@ from raftlock._errors import (
 )
 from raftlock._event import Event
 from raftlock._lock import Lock, Steps
-from raftlock._outer import OuterLocks
+from raftlock._outer import OuterLocks, name_lost_lock
 from raftlock._session import Session
 from raftlock._timeouts import ONE_TRY, time_left
 
@@ -42,19 +42,28 @@ class Requeue:
         self._retried: BaseException | None = None  # what ended the previous attempt
 
     def should_retry(self, err: BaseException, handles: list[Lock]) -> bool:
-        """Whether to try again after an attempt with these handles failed with err."""
-        while isinstance(err, _LEASE_ENDS) and err.__cause__ is not None:
-            err = err.__cause__
-        if not isinstance(err, _LEASE_ENDS) or self._client._closed:
+        """Whether to try again after an attempt with these handles failed with err.
+
+        If a lost lock prevents that, its name is added to err.
+        """
+        cause = err
+        while isinstance(cause, _LEASE_ENDS) and cause.__cause__ is not None:
+            cause = cause.__cause__
+        if not isinstance(cause, _LEASE_ENDS) or self._client._closed:
             return False
         self._was_queued = self._was_queued or any(lock._hold.was_queued for lock in handles)
+        allowed = all(map(self._allows, handles))  # first, because a held lock can be lost at any moment
         # If the caller has lost another lock, raise, so that it does not go on without it.
-        return all(map(self._allows, handles)) and not any(map(_just_lost, self._sessions))
+        for session in (*(lock._session for lock in handles), *self._sessions):
+            if lost := _just_lost(session):
+                name_lost_lock(err, lost)
+                return False
+        return allowed
 
     def check_outer_locks(self) -> None:
         """Call this after each wait: an outage can end an attempt first, and another lock a moment later."""
-        if self._retried is not None and self._outer.lost():
-            raise self._retried
+        if self._retried is not None and (lost := self._outer.lost()):
+            raise name_lost_lock(self._retried, lost)
 
     def _allows(self, lock: Lock) -> bool:
         hold = lock._hold
@@ -65,16 +74,16 @@ class Requeue:
                 return False  # a retry could be refused because of this grant's own minimum time
             if lock._session.core.holds.any_held():
                 return False  # it shares the lease that has ended
-        return not _just_lost(lock._session)
+        return True
 
     def pause(self, err: BaseException, name: str) -> Steps:
         """Wait until the next attempt, or raise WaitTimeout if there is no time left for one.
 
         Raises err if the caller has lost an outer lock of another client.
         """
-        if self._outer.lost():
+        if lost := self._outer.lost():
             yield Event(), 0  # that lock's async with block cancels the task first, and raises LostError
-            raise err
+            raise name_lost_lock(err, lost)
         if self.left() == 0 and self._one_try_left() == 0:
             late = WaitTimeout(f"lock {name!r}: the lease ended during the wait", applied="unknown")
             late.undone, late.queued = True, self._was_queued
@@ -83,6 +92,6 @@ class Requeue:
         yield Event(), REQUEUE_PAUSE
 
 
-def _just_lost(session: Session) -> bool:
+def _just_lost(session: Session) -> str | None:
     with session.mutex:
         return session.core.holds.just_lost(session.core.clock())

@@ -30,8 +30,8 @@ What is different:
 - Threads and tasks can share a Lock. One whose lock has expired never releases or extends the lock
   that another one has taken since, and never gets its fencing token. If one of them acquires
   the lock and another releases it, create a new Lock each time.
-- Release a lock without a timeout even if owned() is False, and catch LockNotOwnedError. Otherwise the
-  next acquire can raise SessionEndedError when an outage ends.
+- After you have lost a lock without a timeout, leave its with block, call release(), or call owned() in the
+  thread or task that took it. Otherwise the next acquire can raise SessionEndedError when an outage ends.
 - A nested with block that could only wait forever raises LockError.
 - A name in bytes is read as UTF-8. Bytes that are not printable become escapes, such as \\xff.
 - If the agent or the cluster does not answer, methods raise a RaftLockError, such as WaitTimeout.
@@ -102,7 +102,8 @@ class Lock(BaseLock[Client]):
 
     def owned(self) -> bool:
         """Whether this object holds the lock."""
-        return self._owned(self._holds.of(current_caller()))
+        caller = current_caller()
+        return self._report_owned(self._holds.of(caller), self._holds.outside_block(caller))
 
     def release(self) -> None:
         """Release the lock.

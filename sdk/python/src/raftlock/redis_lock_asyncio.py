@@ -65,8 +65,9 @@ class Lock(BaseLock[AsyncClient]):
 
     def owned(self) -> Coroutine[Any, Any, bool]:
         """Whether this object holds the lock."""
-        hold = self._holds.of(current_caller())
-        return self.client._call("owned", lambda _: self._owned(hold), AGENT_TIMEOUT)
+        caller = current_caller()
+        hold, own = self._holds.of(caller), self._holds.outside_block(caller)
+        return self.client._call("owned", lambda _: self._report_owned(hold, own), AGENT_TIMEOUT)
 
     def release(self) -> Coroutine[Any, Any, None]:
         """Release the lock. If the task is cancelled while it waits for the answer, the release continues."""

@@ -158,9 +158,17 @@ class Lock(locking.Lock):
         return True
 
     def is_still_owner(self) -> bool:
-        """Whether the lock is held now. Each call compares the clock with the lock's deadline."""
-        held = self._holds.of(current_caller())
-        return held is not None and held.valid()
+        """Whether the lock is held now. Each call compares the clock with the lock's deadline.
+
+        Once this has returned False to the thread that took the lock, that thread need not call release.
+        """
+        caller = current_caller()
+        held = self._holds.of(caller)
+        if held is not None and held.valid():
+            return True
+        for own in self._holds.outside_block(caller):
+            own._release_if_lost()
+        return False
 
     @property
     def acquired(self) -> bool:

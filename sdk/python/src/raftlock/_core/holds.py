@@ -28,8 +28,8 @@ class Holds:
         self.newly_lost: list[Hold] = []  # lost locks that are not logged yet
         self.granted = Granted()
         self.lapses = Lapses()
-        # The sequence numbers of the locks that were lost since the last renewal, and are not released yet.
-        self._just_lost: set[int] = set()
+        # By sequence number, the names of the unreleased locks that were lost since the last renewal.
+        self._just_lost: dict[int, str] = {}
         self._seen_expired: list[Hold] = []  # by peek_expired, and not yet marked as lost
         self._stall = self._stall_end = 0  # the length and the end of this process's last stall
         self._renewals = Renewals(0)
@@ -136,20 +136,20 @@ class Holds:
     def _held(self) -> list[Hold]:
         return [hold for hold in self._requests.holds.values() if hold.state is State.HELD]
 
-    def just_lost(self, now: int) -> bool:
-        """Whether a caller has lost a lock since the session's last renewal, and has not released it."""
+    def just_lost(self, now: int) -> str | None:
+        """Return the name of a lock that was lost since the session's last renewal, and is not released."""
         self.lose_expired(now)
-        return bool(self._just_lost)
+        return next(iter(self._just_lost.values()), None)
 
     def forget_loss(self, hold: Hold) -> None:
         """Note that a lost lock was released, so that its loss ends no wait."""
-        self._just_lost.discard(hold.seq)
+        self._just_lost.pop(hold.seq, None)
         self.lapses.discard(hold)
 
-    def lapsed(self, caller: object, since: int, now: int) -> bool:
-        """Whether an outage has cost the caller a lock since this time, or since the last renewal."""
+    def lapsed(self, caller: object, since: int, now: int) -> str | None:
+        """Name a lock that an outage has cost the caller since this time, or since the last renewal."""
         self.lose_expired(now)
-        return self.lapses.any_since(caller, min(since, self.session_deadline))
+        return self.lapses.first_since(caller, min(since, self.session_deadline))
 
     def any_held(self) -> bool:
         """Whether a caller holds a lock."""
@@ -195,7 +195,7 @@ class Holds:
         elif not hold.handed_over:
             self.end(hold, maybe_applied(err))  # granted and lost before the caller got the handle
         else:
-            self._just_lost.add(hold.seq)
+            self._just_lost[hold.seq] = hold.name
             if not _is_revoked(hold):
                 self.lapses.add(hold)
             self.end(hold, err)

@@ -11,14 +11,14 @@ class Lapses:
     """The holds whose lease or session has ended, until their handles are released."""
 
     def __init__(self) -> None:
-        # By the id of the caller, and then by sequence number: the caller, and the end of the lease. The hold
-        # itself would keep its client from being garbage-collected.
-        self._by_caller: dict[int, dict[int, tuple[Callable[[], object], int]]] = {}
+        # By the id of the caller, and then by sequence number: the caller, the end of the lease, and the
+        # lock's name. The hold itself would keep its client from being garbage-collected.
+        self._by_caller: dict[int, dict[int, tuple[Callable[[], object], int, str]]] = {}
 
     def add(self, hold: Hold) -> None:
         """Note a lost hold."""
         if hold.caller is not None and (caller := hold.caller()) is not None:
-            self._by_caller.setdefault(id(caller), {})[hold.seq] = hold.caller, hold.lease_end
+            self._by_caller.setdefault(id(caller), {})[hold.seq] = hold.caller, hold.lease_end, hold.name
 
     def discard(self, hold: Hold) -> None:
         """Forget a hold, if it is there."""
@@ -32,7 +32,9 @@ class Lapses:
         """Forget all holds."""
         self._by_caller.clear()
 
-    def any_since(self, caller: object, since: int) -> bool:
-        """Whether this caller has such a hold, whose lease lasted at least until `since`."""
+    def first_since(self, caller: object, since: int) -> str | None:
+        """Return the name of such a lock of this caller, whose lease lasted at least until `since`."""
         lapses = self._by_caller.get(id(caller), {})
-        return any(taker() is caller and end >= since for taker, end in lapses.values())
+        return next(
+            (name for taker, end, name in lapses.values() if taker() is caller and end >= since), None
+        )
