@@ -42,6 +42,7 @@ from raftlock._socket import socket_path
 from raftlock._terms import Options, Terms, make_options, make_terms
 from raftlock._timeouts import ONE_TRY, end_time, time_limit
 from raftlock._trace import current_metadata
+from raftlock._units import warn_if_tiny
 from raftlock._work import DEFAULT_GRACE, Work
 
 DEFAULT_TTL = 10.0
@@ -141,6 +142,7 @@ class Client(Calls):
         self._grace = to_seconds("grace", grace)
         if not self._grace >= 0:  # also refuses NaN
             raise InvalidError(f"grace must be 0 or more seconds, got {grace!r}")
+        warn_if_tiny("grace", self._grace)
         self._by_process: dict[tuple[int, int], _Sessions] = {}
 
     @property

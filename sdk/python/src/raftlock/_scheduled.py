@@ -27,6 +27,7 @@ from raftlock._log import log
 from raftlock._terms import HOLD_AT_LEAST_MAX, maximum_nanos
 from raftlock._threads import clean_up
 from raftlock._timeouts import time_limit
+from raftlock._units import warn_if_tiny
 from raftlock._work import Work
 
 P = ParamSpec("P")
@@ -110,6 +111,8 @@ def scheduled(
     ttl = DEFAULT_TTL
     if at_most is not None:  # a session survives an outage of four fifths of its TTL
         ttl = max(ttl, min(maximum_nanos("at_most", at_most) * 5 / 4, TTL_MAX) / SECOND)
+        warn_if_tiny("at_most", to_seconds("at_most", at_most))
+    warn_if_tiny("at_least", to_seconds("at_least", at_least))
 
     def decorate(job: Callable[..., Any]) -> Callable[..., Any]:
         if not callable(job):

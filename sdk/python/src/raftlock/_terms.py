@@ -11,6 +11,7 @@ from raftlock._core.ttls import NEVER
 from raftlock._errors import InvalidError
 from raftlock._proto import session_pb2 as pb
 from raftlock._timeouts import time_limit
+from raftlock._units import warn_if_tiny
 
 # These are limits of the cluster.
 PERMITS_MAX = 4096
@@ -43,6 +44,8 @@ def make_terms(
     if shared and least:
         raise InvalidError(f"hold_at_least={hold_at_least!r} cannot be combined with shared=True")
     at_most = 0 if hold_at_most is None else maximum_nanos("hold_at_most", hold_at_most)
+    warn_if_tiny("hold_at_least", least)
+    warn_if_tiny("hold_at_most", at_most / SECOND)
     if not shared and permits is None and not least:
         return Terms(None, at_most)
     mode = pb.MODE_SHARED if shared else pb.MODE_EXCLUSIVE if permits is None else pb.MODE_PERMIT
