@@ -102,6 +102,9 @@ class Node:
     alive: bool
     zone: str = ""  # the host's failure domain (--zone); empty if the leader does not know it
     version: str = ""  # the agent's RaftLock version; empty if the leader does not know it
+    # Why the cluster cannot rely on this live voter if another one fails, as text for display.
+    # Empty if it counts, is not alive, or does not vote.
+    not_counted: str = field(default="", compare=False)
 
 
 @dataclass(frozen=True)
@@ -178,6 +181,8 @@ class Status:
     kernel_limits: tuple[str, ...] = ()  # what does not work because the host's kernel is old
     totals: Totals | None = None  # None without a quorum, and with a leader older than 0.4.0
     tenant: OwnTenant | None = None  # None unless the agent is a tenant's sidecar that has logged in
+    # Risks in the cluster's layout or settings, with their cures, as sentences for display.
+    warnings: tuple[str, ...] = field(default=(), compare=False)
 
 
 def holder(m: read_pb2.Holder, mode: int) -> Holder:
@@ -268,6 +273,7 @@ def status(m: read_pb2.StatusResponse) -> Status:
         certificate_expires=datetime.fromtimestamp(expires / 1_000_000_000, UTC) if expires else None,
         totals=_totals(m.totals) if m.HasField("totals") else None,
         tenant=_own_tenant(m.own_tenant) if m.HasField("own_tenant") else None,
+        warnings=tuple(m.warnings),
     )
 
 
@@ -295,4 +301,4 @@ def _node(n: read_pb2.Node) -> Node:
     role = "unknown"
     if n.role in read_pb2.Node.Role.values() and n.role != read_pb2.Node.ROLE_UNSPECIFIED:
         role = read_pb2.Node.Role.Name(n.role)[len("ROLE_") :].lower()
-    return Node(n.name, n.server_id, n.address, role, n.leader, n.alive, n.zone, n.version)
+    return Node(n.name, n.server_id, n.address, role, n.leader, n.alive, n.zone, n.version, n.not_counted)
