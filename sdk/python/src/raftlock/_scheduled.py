@@ -71,6 +71,9 @@ def scheduled(
     or cron. If another host has the job, the call returns SKIPPED at once. Otherwise it returns what
     the job returns, or raises what the job raises.
 
+    Schedule the job by the clock, as with a crontab. An interval counts from each process's start, so
+    every host would run the job. If you must use one, make at_least nine tenths of the interval.
+
     The job can be async, or a generator, also behind other decorators. If it returns an awaitable, a
     future, a generator or an async generator, the lock is held until that has finished, or is closed
     or garbage-collected. If such a job is skipped, you can still await its result, or iterate over it,
@@ -80,8 +83,9 @@ def scheduled(
     name: the name of a lock. The job holds it while it runs.
 
     at_least: in seconds, or a timedelta; a year at most. The lock stays taken for this long after the
-    job has begun, even if the job takes only a second. Choose a time that is longer than the
-    clock skew between the hosts, and shorter than the interval between two runs.
+    job has begun, even if the job takes only a second. Make it half the shortest time between two runs,
+    up to ten minutes. It must be longer than timeout plus the hosts' clock skew, or a host that is late
+    repeats the job. So lower timeout for a frequent job.
 
     at_most: the job's maximum time, after which it loses the lock, so that a job that hangs does not block
     all later runs. current_lock().extend gives it more time. The lock's TTL is a quarter longer than at_most
