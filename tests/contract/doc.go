@@ -72,6 +72,10 @@
 // A call named CALL-in-OUTER first takes the lock outer/CALL-in-OUTER, and holds it while it waits. OUTER is "lock"
 // for a lock of the same session, and "other" for one of a second client. The outcome is that of the inner call.
 //
+// A call named CALL-loop is the usual loop of an election or an adapter. It takes its lock, prints "start", and works
+// until the lock is lost. It then takes the lock again with the same object, and its outcome is "ok" once it has it.
+// It releases the lost lock only if the interface demands that.
+//
 // # Endings
 //
 // The table in endings_test.go ends a worker's hold in every way. Each cell compares what the program was told

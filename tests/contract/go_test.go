@@ -69,6 +69,7 @@ func TestGoWaits(t *testing.T) {
 		waits:     []string{"Lock", "RLock", "permit", "LockAgain", "LockAll", "Campaign", "Run", "Named"},
 		unlimited: []string{"Locker"},
 		tries:     []string{"TryLock"},
+		loops:     []string{"Campaign-loop", "Run-loop", "Named-loop", "Locker-loop"},
 		direct:    direct,
 		fragile:   append([]string{"Lock-in-lock", "Lock-in-other", "LockAll-in-lock", "Campaign-in-lock", "Run-in-lock"}, ownSession...),
 	})

@@ -78,6 +78,9 @@ func goOutcome(err error) any {
 }
 
 func goCall(ctx context.Context, client *raftlock.Client, ttl time.Duration, name string, work func()) error {
+	if strings.HasSuffix(name, "-loop") {
+		return goLoop(ctx, client, name)
+	}
 	call, outer, nested := strings.Cut(name, "-in-")
 	if nested {
 		holder := client
@@ -156,6 +159,61 @@ func goCall(ctx context.Context, client *raftlock.Client, ttl time.Duration, nam
 		return lead(session)
 	}
 	return under(session.Lock(ctx, name))
+}
+
+func goLoop(ctx context.Context, client *raftlock.Client, name string) error {
+	workUntilLost := func(token func() (uint64, error)) {
+		fmt.Println("start", name)
+		for _, err := token(); err == nil; _, err = token() {
+			time.Sleep(100 * time.Millisecond)
+		}
+	}
+	var token func() (uint64, error)
+	switch name {
+	case "Campaign-loop":
+		e := election.New(client, nil, name)
+		if err := e.Campaign(ctx, ""); err != nil {
+			return err
+		}
+		workUntilLost(e.Term().Token)
+		if err := e.Campaign(ctx, ""); err != nil {
+			return err
+		}
+		token = e.Term().Token
+	case "Named-loop":
+		named := locker.NewNamed(client)
+		token = func() (uint64, error) { return named.Token(name) }
+		if err := named.Lock(ctx, name); err != nil {
+			return err
+		}
+		workUntilLost(token)
+		_ = named.Unlock(ctx, name) // it reports the loss
+		if err := named.Lock(ctx, name); err != nil {
+			return err
+		}
+	case "Locker-loop":
+		mutex := locker.ForClient(client, name, func(error) {})
+		token = mutex.Token
+		mutex.Lock()
+		workUntilLost(token)
+		mutex.Unlock()
+		mutex.Lock()
+	case "Run-loop":
+		terms, enough := 0, errors.New("two terms are enough")
+		err := election.New(client, nil, name).Run(ctx, "", func(_ context.Context, term *raftlock.Lock) error {
+			if terms++; terms > 1 {
+				return enough
+			}
+			workUntilLost(term.Token)
+			return nil
+		})
+		if errors.Is(err, enough) {
+			return nil
+		}
+		return fmt.Errorf("the election ended after %d terms: %w", terms, err)
+	}
+	_, err := token()
+	return err
 }
 
 func fromMillis(text string) time.Duration {

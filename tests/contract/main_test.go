@@ -77,7 +77,7 @@ func checkWaits(t *testing.T, p program, outcomes table, groups ...calls) {
 	tests := map[string]func(*testing.T){}
 	for _, c := range groups {
 		for name, story := range waitScenarios {
-			if c.only == nil || slices.Contains(c.only, name) {
+			if c.takePart(name) {
 				tests[path.Join(c.group, name)] = func(t *testing.T) {
 					story(&waitTrial{trial: &trial{T: t, program: p}, scenario: name, calls: c, table: outcomes})
 				}

@@ -14,6 +14,9 @@ var (
 	sessionWaits = withAsync("lock", "shared", "permit", "lock_all", "campaign", "redis")
 	plainWaits   = withAsync("redis-timeout")
 
+	// The callers of these never release the lock that they have lost.
+	pollingLoops = withAsync("campaign-loop", "redis-loop")
+
 	// An outage costs the caller of these a session's lock.
 	inSameSession  = withAsync("lock-in-lock", "redis-in-redis", "campaign-in-lock")
 	inOtherSession = append(withAsync("lock-in-other", "lock_all-in-other"), "lock-in-scheduled")
@@ -30,6 +33,8 @@ var pythonCalls = calls{
 	tries:     withAsync("try_lock"),
 	direct:    withAsync("lock", "shared", "permit", "lock_all"),
 	fragile:   withAsync("lock-in-lock"),
+	loops:     slices.Concat(pollingLoops, withAsync("run-loop"), []string{"tooz-loop"}),
+	jobs:      withAsync("scheduled"),
 }
 
 // nestedCalls returns the calls under an outer lock, with a prefix. They need waiters of their own: on a
@@ -50,6 +55,7 @@ const (
 	queuesAgain = "since 0.7.0, a call queues again after its lease has ended"
 	wentOn      = "0.7.0 began the work without the outer lock"
 	lossCounted = "before 0.9.0, a lost lock ended a wait even after its release"
+	notReleased = "before 0.10.0, campaign, owned and is_still_owner did not release a lost lock"
 	waitsOn     = "since 0.7.0, the lock for redis-py waits on when its agent stops"
 )
 
@@ -60,6 +66,13 @@ var pythonTable = table{
 	{scenarios: lateGrant, calls: slices.Concat(inSameSession, inOtherSession), outcome: "lost or session ended", why: outerIsLost},
 	{scenarios: []string{"agent-stopped"}, calls: plainInSession, outcome: "timeout", why: outerIsLost},
 	{scenarios: leaseEnds, calls: inAsyncJob, outcome: "cancelled", why: "the loss of its lock cancels an async job"},
+
+	{releases: upToV090, scenarios: retries, calls: pollingLoops, outcome: "session ended or ok", why: notReleased},
+	{releases: upToV090, scenarios: retries, calls: []string{"tooz-loop"}, outcome: "ToozError or ok", why: notReleased},
+	{
+		releases: upToV090, scenarios: []string{"job-ends-agent-down"}, calls: pythonCalls.jobs,
+		outcome: "still taken", why: "before 0.10.0, a job gave up its release after 10 s",
+	},
 
 	{releases: upToV080, scenarios: retries, calls: sessionWaits, outcome: "session ended or ok", why: lossCounted},
 	{releases: upToV080, scenarios: retries, calls: []string{"tooz"}, outcome: "ToozError or ok", why: lossCounted},

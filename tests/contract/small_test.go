@@ -32,6 +32,7 @@ func TestNodeWaits(t *testing.T) {
 		waits:     []string{"lock", "shared", "permit", "withLock"},
 		direct:    []string{"lock", "shared", "permit", "withLock"},
 		unlimited: []string{"lead"},
+		loops:     []string{"lead-loop"},
 		tries:     []string{"tryLock"},
 		fragile:   []string{"lock-in-lock", "lock-in-other"},
 	})
@@ -53,6 +54,8 @@ func TestJavaWaits(t *testing.T) {
 		waits:     []string{"lock", "shared", "permit", "Mutex.tryLock"},
 		direct:    []string{"lock", "shared", "permit"},
 		unlimited: []string{"Mutex.lock", "executeLocked", "lead"},
+		loops:     []string{"lead-loop", "Mutex-loop", "registry-loop"},
+		jobs:      []string{"ShedLock"},
 		tries:     []string{"tryLock"},
 		fragile:   []string{"lock-in-lock", "lock-in-other"},
 	})

@@ -30,9 +30,13 @@ var (
 // retries are the scenarios in which a caller has handled a loss, and calls again.
 var retries = []string{"retry-cut-off", "retry-agent-down", "retry-afterwards"}
 
+// jobEnds are the scenarios in which a scheduled job ends during an outage.
+var jobEnds = []string{"job-ends-cut-off", "job-ends-agent-down"}
+
 var (
 	v060     = []string{"0.6.0"}
 	upToV080 = []string{"0.6.0", "0.7.0", "0.8.0"}
+	upToV090 = []string{"0.6.0", "0.7.0", "0.8.0", "0.9.0"}
 )
 
 // outcomes returns what a cell allows in a release, or today for "".
@@ -57,7 +61,7 @@ func (tb table) outcomes(release, scenario, call, usual string) []string {
 func (tb table) validate(t *testing.T, groups []calls) {
 	var known []string
 	for _, c := range groups {
-		known = slices.Concat(known, c.waiting(), c.tries)
+		known = slices.Concat(known, c.waiting(), c.tries, c.loops, c.jobs)
 	}
 	for _, c := range tb {
 		if c.why == "" {

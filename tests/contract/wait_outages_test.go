@@ -1,6 +1,10 @@
 package contract
 
-import "time"
+import (
+	"context"
+	"slices"
+	"time"
+)
 
 // An outage starts the agents and the waiter, and returns the functions that begin and end it.
 type outage func(*waitTrial) (begin, end func())
@@ -29,11 +33,13 @@ func (t *waitTrial) beginIn(start outage) {
 }
 
 // loseIn returns when an outage has cost each call its lock, and the caller has handled that.
+// The loops handle it by themselves, and are waiting again.
 func (t *waitTrial) loseIn(start outage) (end func()) {
 	begin, end := start(t)
 	all := t.calls.patient()
 	t.call(all, 0)
-	t.awaitEach(all, "starts", func(name string) bool { return len(t.printed("start "+name)) > 0 })
+	t.call(t.calls.loops, 0)
+	t.awaitStarts(slices.Concat(all, t.calls.loops))
 	begin()
 	time.Sleep(pastTheLease)
 	t.send("return")
@@ -50,7 +56,7 @@ func (t *waitTrial) retryIn(start outage) {
 	t.call(t.calls.patient(), 0)
 	time.Sleep(moment)
 	end()
-	t.expectOutcome(t.calls.patient(), "ok")
+	t.expectOutcome(slices.Concat(t.calls.patient(), t.calls.loops), "ok")
 }
 
 // retryAfter calls again as the outage ends, so a client may not know yet that its session has ended.
@@ -58,5 +64,28 @@ func (t *waitTrial) retryAfter(start outage) {
 	end := t.loseIn(start)
 	end()
 	t.call(t.calls.patient(), 0)
-	t.expectOutcome(t.calls.patient(), "ok")
+	t.expectOutcome(slices.Concat(t.calls.patient(), t.calls.loops), "ok")
+}
+
+// endJobsIn lets the jobs end during an outage, which lasts until their calls have returned.
+// The rival must then get their locks, long before the leases end.
+func (t *waitTrial) endJobsIn(start outage) {
+	begin, end := start(t)
+	jobs := t.calls.jobs
+	t.call(jobs, 0)
+	t.awaitStarts(jobs)
+	begin()
+	t.send("return")
+	t.awaitEach(jobs, "ends", t.hasEnded)
+	end()
+	for _, name := range jobs {
+		got := t.nextOutcome(name)
+		ctx, cancel := context.WithTimeout(t.Context(), patience/3)
+		if _, err := t.rivalClient.Lock(ctx, name); err != nil {
+			t.Log(err)
+			got = "still taken"
+		}
+		cancel()
+		t.expectCell(name, got, "ok")
+	}
 }

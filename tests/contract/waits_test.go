@@ -20,6 +20,8 @@ type calls struct {
 	tries     []string // they do not wait for a holder
 	fragile   []string // they wait in their own session or under an outer lock, so the end of a lease may end them
 	lasting   []string // they wait under an outer lock, with a lease that outlasts every fault
+	loops     []string // they take their lock again, with the same object, when they have lost it
+	jobs      []string // they run a scheduled job, whose lease outlasts every fault
 
 	direct []string // those of the above that pass a priority and metadata, and get the client's own error
 
@@ -34,6 +36,14 @@ func (c calls) patient() []string { return slices.Concat(c.waits, c.unlimited) }
 func (c calls) expiring() []string { return slices.Concat(c.patient(), c.fragile) }
 
 func (c calls) waiting() []string { return slices.Concat(c.expiring(), c.lasting) }
+
+// takePart reports whether a scenario applies to these calls.
+func (c calls) takePart(scenario string) bool {
+	if slices.Contains(jobEnds, scenario) {
+		return len(c.jobs) > 0
+	}
+	return c.only == nil || slices.Contains(c.only, scenario)
+}
 
 // A waitTrial is one scenario for all calls of one waiter. The rival holds their locks.
 type waitTrial struct {
@@ -116,6 +126,9 @@ var waitScenarios = map[string]func(*waitTrial){
 	"retry-agent-down": func(t *waitTrial) { t.retryIn(agentDown) },
 	"retry-afterwards": func(t *waitTrial) { t.retryAfter(cutOff) },
 
+	"job-ends-cut-off":    func(t *waitTrial) { t.endJobsIn(cutOff) },
+	"job-ends-agent-down": func(t *waitTrial) { t.endJobsIn(agentDown) },
+
 	"timeouts": (*waitTrial).timeOut,
 	// A limit that began again with each session would never end.
 	"limit": func(t *waitTrial) {
@@ -135,7 +148,7 @@ var waitScenarios = map[string]func(*waitTrial){
 		t.startAlone()
 		all := slices.Concat(t.calls.patient(), t.calls.tries)
 		t.call(all, 0)
-		t.awaitEach(all, "starts", func(name string) bool { return len(t.printed("start "+name)) > 0 })
+		t.awaitStarts(all)
 		t.agent.Expire()
 		t.send("return")
 		t.awaitEach(all, "ends", t.hasEnded)
@@ -303,6 +316,11 @@ func (t *waitTrial) awaitEach(names []string, what string, happened func(name st
 	for _, name := range names {
 		t.await(name+" "+what, func() bool { return t.hasEnded(name) || happened(name) })
 	}
+}
+
+func (t *waitTrial) awaitStarts(names []string) {
+	t.Helper()
+	t.awaitEach(names, "starts", func(name string) bool { return len(t.printed("start "+name)) > 0 })
 }
 
 func (t *waitTrial) awaitWaiters(names []string, want uint64) {

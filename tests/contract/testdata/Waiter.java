@@ -3,16 +3,22 @@ import com.github.raftlock.Lock;
 import com.github.raftlock.LockOptions;
 import com.github.raftlock.Mutex;
 import com.github.raftlock.RaftLockException;
+import com.github.raftlock.shedlock.RaftLockProvider;
 import com.github.raftlock.spring.RaftLockRegistry;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.lang.ref.Reference;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.BooleanSupplier;
+import net.javacrumbs.shedlock.core.DefaultLockingTaskExecutor;
+import net.javacrumbs.shedlock.core.LockConfiguration;
 
 /** The waiter for Java: see ../doc.go. */
 public final class Waiter {
@@ -76,6 +82,43 @@ public final class Waiter {
                 caller.interrupt();
               });
         }
+        case "lead-loop" -> {
+          Thread caller = Thread.currentThread();
+          AtomicInteger terms = new AtomicInteger();
+          try {
+            client.lead(
+                name,
+                term -> {
+                  if (terms.incrementAndGet() == 1) {
+                    workWhile(term::isValid, name);
+                  } else {
+                    caller.interrupt();
+                  }
+                });
+          } catch (InterruptedException expected) {
+            // The number of terms says whether it came too early.
+          }
+          return terms.get() == 2 ? "ok" : terms + " terms";
+        }
+        case "Mutex-loop" -> {
+          mutex.lock();
+          workWhile(mutex::isHeldByCurrentThread, name);
+          mutex.lock();
+          mutex.unlock();
+        }
+        case "registry-loop" -> {
+          RaftLockRegistry registry = new RaftLockRegistry(client, "");
+          try {
+            registry.executeLocked(name, () -> workWhile(() -> true, name));
+          } catch (RaftLockException lost) {
+            registry.executeLocked(name, () -> work(name));
+          }
+        }
+        case "ShedLock" -> {
+          Runnable task = () -> work(name);
+          new DefaultLockingTaskExecutor(new RaftLockProvider(client))
+              .executeWithLock(task, new LockConfiguration(Instant.now(), name, NO_LIMIT, Duration.ZERO));
+        }
         default -> throw new AssertionError(name);
       }
       return "ok";
@@ -93,6 +136,13 @@ public final class Waiter {
   private static void under(Lock lock, String name) {
     try (lock) {
       work(name);
+    }
+  }
+
+  private static void workWhile(BooleanSupplier held, String name) throws InterruptedException {
+    System.out.println("start " + name);
+    while (held.getAsBoolean()) {
+      Thread.sleep(100);
     }
   }
 

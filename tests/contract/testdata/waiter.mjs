@@ -1,4 +1,5 @@
 // The waiter for Node.js: see ../doc.go.
+import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { Client } from '../../../sdk/node/dist/index.js';
 
@@ -16,13 +17,20 @@ async function call(name, timeoutMs) {
     console.log('start', name);
     return returning;
   };
-  if (name === 'lead') {
+  if (name === 'lead' || name === 'lead-loop') {
     const stop = new AbortController();
-    return await client
-      .lead(name, { signal: stop.signal }, () => work().then(() => stop.abort()))
-      .catch((error) => {
-        if (!stop.signal.aborted) throw error;
-      });
+    let mustLose = name === 'lead-loop';
+    const lead = (term) => {
+      if (!mustLose) return work().then(() => stop.abort());
+      mustLose = false;
+      console.log('start', name);
+      return once(term.signal, 'abort');
+    };
+    await client.lead(name, { signal: stop.signal }, lead).catch((error) => {
+      if (!stop.signal.aborted) throw error;
+    });
+    if (!stop.signal.aborted) throw new Error('the election ended by itself');
+    return;
   }
   const terms = { shared: { shared: true }, permit: { permits: 2 } }[name];
   const options = { timeoutMs, priority: outer ? 0 : 3, metadata: { command: name }, ...terms };

@@ -15,7 +15,8 @@ import functools
 import os
 import sys
 import threading
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import raftlock
@@ -72,7 +73,7 @@ def redis_timeout(kind: str) -> float | None:
 
 @functools.cache
 def client_for(name: str) -> Any:
-    if name == "tooz":
+    if name.startswith("tooz"):
         return Driver(b"waiter", netutils.urlsplit("raftlock://"), {"ttl": [str(ttl)]})
     return (raftlock.AsyncClient if name.startswith("async-") else raftlock.Client)(
         ttl=ttl_of(kinds(name)[0])
@@ -95,6 +96,65 @@ def taking(client: Any, name: str, limit: float | None) -> Any:
     return client.lock(name, **options, **OPTIONS.get(kind, {}))
 
 
+def lose_and_retake(client: Any, name: str) -> None:
+    def work_while(held: Callable[[], bool]) -> None:
+        say("start", name)
+        while held():
+            time.sleep(0.1)
+
+    def lead(term: raftlock.Lock, _: object) -> None:
+        terms.append(term)
+        if len(terms) == 1:
+            work_while(term.valid)
+        else:
+            election.stop()
+
+    terms: list[raftlock.Lock] = []
+    if name == "run-loop":
+        election = raftlock.Election(client, name)
+        election.run(lead)
+        assert len(terms) == 2
+    elif name == "campaign-loop":
+        election = raftlock.Election(client, name)
+        work_while(election.campaign().valid)
+        election.campaign().release()
+    else:
+        lock: Any = client.get_lock(name.encode()) if name == "tooz-loop" else redis_lock.Lock(client, name)
+        assert lock.acquire()
+        work_while(lock.is_still_owner if name == "tooz-loop" else lock.owned)
+        assert lock.acquire()
+        lock.release()
+
+
+async def lose_and_retake_async(client: Any, name: str) -> None:
+    async def lead(term: raftlock.AsyncLock) -> None:
+        terms.append(term)
+        if len(terms) == 1:
+            say("start", name)
+            await term.lost.wait()
+        else:
+            running.cancel()
+
+    terms: list[raftlock.AsyncLock] = []
+    election = raftlock.AsyncElection(client, name)
+    if name == "async-run-loop":
+        running = asyncio.create_task(election.run(lead))
+        with contextlib.suppress(asyncio.CancelledError):
+            await running
+        assert len(terms) == 2
+    elif name == "async-campaign-loop":
+        await lead(await election.campaign())
+        await (await election.campaign()).release()
+    else:
+        lock = redis_lock_asyncio.Lock(client, name)
+        assert await lock.acquire()
+        say("start", name)
+        while await lock.owned():
+            await asyncio.sleep(0.1)
+        assert await lock.acquire()
+        await lock.release()
+
+
 def call(client: Any, name: str, limit: float | None) -> None:
     def work() -> None:
         say("start", name)
@@ -106,7 +166,11 @@ def call(client: Any, name: str, limit: float | None) -> None:
 
     kind, _ = kinds(name)
     with reporting(name):
-        if kind == "run":
+        if kind.endswith("-loop"):
+            lose_and_retake(client, name)
+        elif kind == "scheduled":
+            raftlock.scheduled(name, at_least=0, at_most=HOUR, timeout=None)(work)()
+        elif kind == "run":
             election = raftlock.Election(client, name)
             election.run(lead)
         elif kind == "campaign":
@@ -142,7 +206,11 @@ async def call_async(client: Any, name: str, limit: float | None) -> None:
 
     kind, _ = kinds(name)
     with reporting(name):
-        if kind == "run":
+        if kind.endswith("-loop"):
+            await lose_and_retake_async(client, name)
+        elif kind == "scheduled":
+            await raftlock.scheduled(name, at_least=0, at_most=HOUR, timeout=None)(work)()
+        elif kind == "run":
             running = asyncio.create_task(raftlock.AsyncElection(client, name).run(lead))
             with contextlib.suppress(asyncio.CancelledError):
                 await running
