@@ -5,7 +5,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/tests/lockmodel"
 )
 
 // A new leader starts the leases again. So a lease that is over under two leaders has not been over
@@ -49,4 +51,41 @@ func TestLeaseIsNotOverdueAcrossARenewal(t *testing.T) {
 			time.Sleep(2 * overdueMax)
 		}
 	})
+}
+
+// sessionHold is a fakeHold of a process, which may convert it.
+type sessionHold struct {
+	fakeHold
+	by believer
+}
+
+func (h *sessionHold) owner() believer { return h.by }
+
+// Ann converts her hold, it is force-released at once, and the lock is granted again. Either of its tokens
+// excuses her belief. Ben, who has shared one of them, is excused only by that one.
+func TestLeaseCheckFollowsARevokedConversion(t *testing.T) {
+	const unrelated, former, converted, next = 1, 2, 3, 4
+	for _, try := range []struct {
+		holder         string
+		knows, revoked uint64
+		alarm          bool
+	}{
+		{"ann", former, converted, false},
+		{"ann", converted, former, false},
+		{"ann", former, unrelated, true},
+		{"ann", former, next, true},
+		{"ben", former, converted, true},
+		{"ben", converted, former, true},
+	} {
+		c, ann := newLeaseCheck(), fsm.ID{1}
+		c.see(0, opened{ann, soul{"ann"}})
+		c.see(0, revoking{token: try.revoked, now: true})
+		c.see(0, &committed{changes: []lockmodel.Change{
+			{Became: lockmodel.Held, Hold: lockmodel.Hold{Session: ann, Lock: "x", Token: converted, Former: former}},
+			{Became: lockmodel.Held, Hold: lockmodel.Hold{Lock: "x", Token: next}},
+		}})
+		if wrong := c.see(0, told{&sessionHold{fakeHold{try.holder, "x", try.knows}, soul{try.holder}}}); (wrong != "") != try.alarm {
+			t.Errorf("%+v: got %q", try, wrong)
+		}
+	}
 }

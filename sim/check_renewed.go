@@ -31,7 +31,7 @@ func (c *renewedCheck) see(at time.Duration, o any) string {
 	case revoking:
 		c.revoked[o.token] = true
 	case lost:
-		if !c.revoked[o.token] && c.calm.spared(at, o.by) {
+		if !c.beliefs.namesHold(c.revoked, o.by, o.token) && c.calm.spared(at, o.by) {
 			return fmt.Sprintf("%s lost %s with token %d though nothing was wrong", o.by, o.lock, o.token)
 		}
 	case *committed:
