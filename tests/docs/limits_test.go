@@ -1,6 +1,7 @@
 package docs
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -24,53 +25,58 @@ func grouped(n int) string {
 	return text
 }
 
+// byteSize writes a size as the pages do, such as 64 KiB. It does not round.
+func byteSize(n int) string {
+	if n >= 1<<20 {
+		return fmt.Sprint(float64(n)/(1<<20), " MiB")
+	}
+	return fmt.Sprint(float64(n)/(1<<10), " KiB")
+}
+
 // Each number on docs/limits.md is the one in the code.
 func TestLimitsPageIsTheCode(t *testing.T) {
-	// Constants that are not exported are compared with the text of their source.
-	source := func(file, text, number string) string {
-		if !strings.Contains(read(t, file), text) {
-			t.Errorf("%s does not say %q: mend %s and this test", file, text, limitsPage)
-		}
-		return number
-	}
+	count := func(file, name string) string { return grouped(sourceValue(t, file, name)) }
+	size := func(file, name string) string { return byteSize(sourceValue(t, file, name)) }
+	wait := time.Duration(sourceValue(t, "agent/local/service/plain.go", "plainWaitMax", bindings{"command.TTLNanosMax": int64(command.TTLNanosMax)}))
+	share := fmt.Sprint(sourceValue(t, "uds/connections.go", "userMax", bindings{"most": 100}), "%")
 	want := map[string]string{
 		"name of a lock, an owner or a request id":      "1 to " + grouped(command.NameBytesMax) + " bytes",
 		"metadata of a lock: names and values together": grouped(command.MetadataBytesMax) + " bytes",
 		"TTL":                     strconv.Itoa(command.TTLNanosMin/1e6) + " ms to " + strconv.Itoa(command.TTLNanosMax/3600e9) + " h",
-		"time to wait for a lock": source("agent/local/service/plain.go", "plainWaitMax = time.Duration(command.TTLNanosMax)", "24 h"),
+		"time to wait for a lock": fmt.Sprint(wait.Hours(), " h"),
 		"locks that one session holds or waits for":                          grouped(command.WaitsAndHoldsMax),
 		"holders of one lock":                                                grouped(command.HoldersMax),
 		"minimum time of a hold":                                             strconv.Itoa(int(time.Duration(command.MinimumNanosMax)/(24*time.Hour))) + " days",
 		"requests that wait for one lock":                                    grouped(command.WaitersMax),
 		"requests of one owner that wait for one lock, without a session":    grouped(command.PlainRequestsMax),
 		"sessions of one user on one host; each lock held or waited for":     grouped(command.SessionsMax),
-		"requests of one session that the cluster has not answered yet":      source("sdk/go/session.go", "unansweredMax = 1024", "1,024"),
+		"requests of one session that the cluster has not answered yet":      count("sdk/go/session.go", "unansweredMax"),
 		"processes that share one session":                                   grouped(command.ProcessesMax),
 		"requests of one user in a second":                                   grouped(limit.RateDefault),
 		"requests of one user at once, after a pause":                        grouped(limit.BurstDefault),
 		"requests of one user that are under way, including those that wait": grouped(limit.ConcurrentDefault),
-		"requests without a session that are under way, of all users":        source("agent/local/plain/call.go", "const callsMax = 4096", "4,096"),
-		"unfinished gRPC calls of one user":                                  source("uds/calls.go", "userCallsMax = 20 << 10", "20,480"),
+		"requests without a session that are under way, of all users":        count("agent/local/plain/call.go", "callsMax"),
+		"unfinished gRPC calls of one user":                                  count("uds/calls.go", "userCallsMax"),
 		"connections to a socket":                                            grouped(uds.ConnectionsDefault) + ", or a quarter",
-		"connections of one user to a socket":                                source("uds/connections.go", "most/4*3", "three quarters"),
-		"connections to `--http`":                                            source("agent/daemon/http.go", "httpConnections = 1024", "1,024"),
-		"unfinished requests and unread answers of one user":                 strconv.Itoa(limit.MemoryDefault>>20) + " MiB",
-		"the same, if they still grow":                                       source("uds/limit/memory.go", "closeAt: limit + limit/2", strconv.Itoa(limit.MemoryDefault*3/2>>20)+" MiB"),
-		"fields in a message of gRPC":                                        source("uds/codec.go", "fieldsMax = 1 << 17", "131,072"),
-		"body of a JSON request":                                             source("uds/httpapi/handler.go", "bodyBytesMax = 64 << 10", "64 KiB"),
-		"headers of an HTTP request, with its path":                          source("uds/http.go", "httpHeaderBytesMax = 32 << 10", "32 KiB"),
-		"message of gRPC":                                                    strconv.Itoa(uds.MessageBytesMax>>20) + " MiB",
-		"locks in one page of a list":                                        source("uds/httpapi/reads.go", "limitMax = 1000", "1,000"),
-		"locks that a session of":                                            source("agent/local/lines/requests.go", "locksMax = 4096", "4,096"),
-		"line of":                                                            source("agent/local/lines/conn.go", "lineBytesMax = 8 << 20", "8 MiB") + source("agent/local/lines/messages.go", "requestBytesMax = 64 << 10", " for `hello`, otherwise 64 KiB"),
-		"JSON lines that the client has not read":                            source("agent/local/lines/conn.go", "unsentBytesMax = 4 << 20", "4 MiB"),
-		"path of a socket":                                                   source("uds/os_native.go", "pathBytesMax = 107", "107 bytes"),
+		"connections of one user to a socket":                                strings.Replace(share, "75%", "three quarters", 1),
+		"connections to `--http`":                                            count("agent/daemon/http.go", "httpConnections"),
+		"unfinished requests and unread answers of one user":                 byteSize(limit.MemoryDefault),
+		"the same, if they still grow":                                       byteSize(sourceValue(t, "uds/limit/memory.go", "closeAt", bindings{"limit": limit.MemoryDefault})),
+		"fields in a message of gRPC":                                        count("uds/codec.go", "fieldsMax"),
+		"body of a JSON request":                                             size("uds/httpapi/handler.go", "bodyBytesMax"),
+		"headers of an HTTP request, with its path":                          size("uds/http.go", "httpHeaderBytesMax"),
+		"message of gRPC":                                                    byteSize(uds.MessageBytesMax),
+		"locks in one page of a list":                                        count("uds/httpapi/reads.go", "limitMax"),
+		"locks that a session of":                                            count("agent/local/lines/requests.go", "locksMax"),
+		"line of":                                                            size("agent/local/lines/conn.go", "lineBytesMax") + " for `hello`, otherwise " + size("agent/local/lines/messages.go", "requestBytesMax"),
+		"JSON lines that the client has not read":                            size("agent/local/lines/conn.go", "unsentBytesMax"),
+		"path of a socket":                                                   count("uds/os_native.go", "pathBytesMax") + " bytes",
 	}
 	page := rows(read(t, limitsPage))
 	for name, number := range want {
-		found := false
+		found, whole := false, regexp.MustCompile(`^`+regexp.QuoteMeta(number)+`[,.:;]?( |$)`)
 		for _, row := range page {
-			if strings.HasPrefix(row[0], name) && strings.HasPrefix(row[1], number) {
+			if strings.HasPrefix(row[0], name) && whole.MatchString(row[1]) {
 				found = true
 			}
 		}
