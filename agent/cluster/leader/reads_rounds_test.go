@@ -130,6 +130,65 @@ func TestReadIsNotAnsweredByAnEarlierRound(t *testing.T) {
 	})
 }
 
+// A round that has ended proves nothing for later reads, however soon they come, and whatever else their message has.
+func TestDeposedLeaderRefusesEveryRead(t *testing.T) {
+	const round = 4 * time.Millisecond
+	beat := &link.Up{Frame: &linkpb.Up_Beat{Beat: &linkpb.Beat{Number: 1}}}
+	for _, before := range [][]*link.Up{nil, {beat}} {
+		withFollower(t, round, func(t *testing.T, v *voter, f *follower) {
+			host := v.host("h")
+			var ids []uint64
+			var last uint64
+			post := func() {
+				message := slices.Clone(before)
+				for _, upkeep := range []bool{false, false, true, true} {
+					q := get("x")
+					last++
+					q.Id, q.Upkeep = last, upkeep
+					ids, message = append(ids, q.Id), append(message, &link.Up{Frame: &linkpb.Up_Query{Query: q}})
+				}
+				host.up <- message
+			}
+			post()
+			time.Sleep(2 * round)
+			if got := len(host.frames(func(f *link.Down) bool { return f.GetQuery().GetOk() })); got != 4 {
+				t.Fatalf("before the election, %d of 4 reads have succeeded", got)
+			}
+			f.term.Add(1)
+			ids = nil
+			for pause := round / 4; pause < time.Second; pause *= 2 {
+				post()
+				time.Sleep(pause)
+			}
+			for _, id := range ids {
+				if a := host.answer(id); a == nil || a.Ok {
+					t.Errorf("read %d came after the election, and was not refused: %v", id, a)
+				}
+			}
+		})
+	}
+}
+
+// The leader takes its view of the state when the round has ended. An earlier view could be older than a read that joins the round.
+func TestReadTakesItsViewAfterItsRound(t *testing.T) {
+	const round = 200 * time.Millisecond
+	withFollower(t, round, func(t *testing.T, v *voter, _ *follower) {
+		host := v.host("h")
+		for _, lock := range []string{"first", "second"} {
+			id, began := host.postQuery(get(lock)), time.Now()
+			time.Sleep(time.Millisecond)
+			v.apply(&command.Command{Kind: &command.Command_PlainAcquire{
+				PlainAcquire: &command.PlainAcquire{Lock: lock, Owner: "o", TtlNanos: uint64(time.Hour), Identity: "u"}}})
+			if took := time.Since(began); took >= round {
+				t.Fatalf("the commit took %v, which is longer than the round", took)
+			}
+			if a := host.answer(id); len(a.GetLocks()) != 1 {
+				t.Errorf("%s was taken during the read's round, but the answer is %v", lock, a)
+			}
+		}
+	})
+}
+
 // Both reads arrive during another link's round, and share the next.
 func TestReadSeesWhatWasCommittedBeforeItArrived(t *testing.T) {
 	const round = 200 * time.Millisecond
