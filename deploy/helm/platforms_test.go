@@ -122,3 +122,30 @@ func TestReleasedValuesChangeNoRole(t *testing.T) {
 	}
 	has(t, after[forwarders].Spec, `"values":["default","shop"]`)
 }
+
+// An upgrade with --reuse-values from an older chart has no default for the value.
+func TestOmitExtraBudget(t *testing.T) {
+	const extra = "PodDisruptionBudget/raftlock-extra"
+	for _, chart := range []string{"raftlock", withDefaultsOf(t, "testdata/raftlock-0.3.0.tgz"), withDefaultsOf(t, "testdata/raftlock-0.5.0.tgz")} {
+		want := renderChart(t, chart, "--set=existingSecret=mine")
+		has(t, want[extra].Spec, `"maxUnavailable":0`)
+		delete(want, extra)
+		if got := renderChart(t, chart, "--set=existingSecret=mine,omitExtraBudget=true"); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: want only %s left out, and got %v", chart, extra, slices.Sorted(maps.Keys(got)))
+		}
+	}
+}
+
+// The guide lists the volumes that the Cluster Autoscaler counts as local storage.
+func TestAutoscalerAnnotationNamesTheVolumesOnDisk(t *testing.T) {
+	guide := string(read(t, "../../docs/kubernetes-sidecar.md"))
+	onDisk := regexp.MustCompile(`name: (\S+)\s+emptyDir: \{\}`)
+	var names []string
+	for _, volume := range onDisk.FindAllSubmatch(read(t, "raftlock/templates/_sidecar.tpl"), -1) {
+		names = append(names, string(volume[1]))
+	}
+	if want := "safe-to-evict-local-volumes: " + strings.Join(names, ",") + "`"; !strings.Contains(guide, want) {
+		t.Errorf("the guide lacks %q", want)
+	}
+	has(t, render(t, api, everything), "!safe-to-evict")
+}

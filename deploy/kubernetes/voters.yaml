@@ -88,7 +88,8 @@ metadata:
 spec:
   serviceName: raftlock
   replicas: 5
-  # A first start waits for all voters. An update still replaces one after another.
+  # A first start waits for all voters. An update replaces ready pods one after another.
+  # From Kubernetes 1.37, it first replaces all outdated pods that are not ready, at once.
   podManagementPolicy: Parallel
   selector: {matchLabels: {app.kubernetes.io/name: raftlock}}
   template:

@@ -54,6 +54,9 @@ commonLabels: {}
 serviceAccountName: ""
 # true: set no runAsUser, runAsGroup or fsGroup, because the platform assigns them, as OpenShift does.
 omitIDs: false
+# true: leave out the disruption budget "raftlock-extra", whose "maxUnavailable: 0" AKS and Gatekeeper
+# refuse. Pods that "kubectl scale" has added can then be evicted together, even if they vote.
+omitExtraBudget: false
 # Such as cluster.local. If it is empty, sidecars find the voters through their DNS search path.
 clusterDomain: ""
 

@@ -11,6 +11,7 @@ spec:
     matchLabels: {app.kubernetes.io/name: raftlock}
     matchExpressions:
       - {key: statefulset.kubernetes.io/pod-name, operator: In, values: [{{ include "raftlock.voters" . }}]}
+{{- if not .Values.omitExtraBudget }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -25,3 +26,4 @@ spec:
     matchExpressions:
       - {key: statefulset.kubernetes.io/pod-name, operator: Exists}
       - {key: statefulset.kubernetes.io/pod-name, operator: NotIn, values: [{{ include "raftlock.voters" . }}]}
+{{- end }}
