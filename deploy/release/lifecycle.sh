@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs, upgrades and removes the packages, each kind in a fresh Debian that a systemd of
 # its own has booted. During the upgrade a process holds a lock, and another one waits for it.
+# needrestart runs after dpkg, as it does on Ubuntu's servers.
 # "make release-test" calls it as root:
 #
 #   deploy/release/lifecycle.sh OLD NEW    directories with the packages of two versions
@@ -125,6 +126,11 @@ remove_package() {
 	esac
 }
 
+main_pid() { within systemctl show --value --property=MainPID "$@"; }
+
+# restart_outdated: what Ubuntu does after each run of apt.
+restart_outdated() { within needrestart -l -r a -u NeedRestart::UI::stdio </dev/null; }
+
 mkdir "$work/packages"
 for version in old new; do
 	cp "${!version}"/raftlock_*_"$(dpkg --print-architecture)".deb "$work/packages/$version.deb"
@@ -132,7 +138,7 @@ for version in old new; do
 done
 
 echo 'making a fresh Debian'
-mmdebstrap --quiet --variant=minbase --include=systemd,rpm "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$work/root"
+mmdebstrap --quiet --variant=minbase --include=systemd,rpm,needrestart "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$work/root"
 
 for kind in deb rpm; do
 	boot
@@ -144,29 +150,40 @@ for kind in deb rpm; do
 
 	within systemd-run --unit=holder raftlock run --ttl 8s kept -- sleep 600
 	until_true 'the lock is held' is_held
-	before=$(token) pid=$(within systemctl show --value --property=MainPID raftlock.service)
+	before=$(token) pid=$(main_pid raftlock.service)
 	within systemd-run --unit=waiter raftlock run kept -- touch /stolen
+	until_true 'the waiter waits' within sh -c 'raftlock get kept | grep "waiters: *1"'
+	clients=$(main_pid holder.service waiter.service)
 
-	install_package new
-	until_true 'the new agent serves' within raftlock status --want serving
-	[[ $(within systemctl show --value --property=MainPID raftlock.service) != "$pid" ]] || fail 'the old agent still runs'
+	for _ in 1 2; do
+		install_package new
+		[[ $kind != deb ]] || restart_outdated
+		until_true 'the new agent serves' within raftlock status --want serving
+		[[ $(main_pid holder.service waiter.service) == "$clients" ]] || fail 'the holder or the waiter was restarted'
+	done
+	[[ $(main_pid raftlock.service) != "$pid" ]] || fail 'the old agent still runs'
 	sleep 10 # by now the lease has ended, unless the new agent renews it
 	[[ $(token) == "$before" ]] || fail "the token was $before, and is $(token)"
 	within systemctl is-active holder.service >/dev/null || fail 'the holder has ended'
 	! within test -e /stolen || fail 'another process got the lock'
 	say "upgraded; the lock is still held with token $before"
-	within systemctl stop waiter.service holder.service
+	within systemctl stop holder.service
+	until_true 'the old waiter runs its command' within test -e /stolen
 
-	pid=$(within systemctl show --value --property=MainPID raftlock.service)
+	pid=$(main_pid raftlock.service)
 	if [[ $kind == deb ]]; then
 		within sh -c 'printf "#!/bin/sh\nexit 101\n" >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d'
 		install_package new
-		[[ $(within systemctl show --value --property=MainPID raftlock.service) == "$pid" ]] || fail 'the agent was restarted, although policy-rc.d forbids it'
+		[[ $(main_pid raftlock.service) == "$pid" ]] || fail 'the agent was restarted, although policy-rc.d forbids it'
 		within rm /usr/sbin/policy-rc.d
 	fi
 	within sh -c 'echo "expct: 1" >>/etc/raftlock/sidecar.yaml'
 	install_package new
-	[[ $(within systemctl show --value --property=MainPID raftlock.service) == "$pid" ]] || fail 'the agent was stopped, although its settings have a mistake'
+	[[ $(main_pid raftlock.service) == "$pid" ]] || fail 'the agent was stopped, although its settings have a mistake'
+	if [[ $kind == deb ]]; then
+		# upgrade.md warns that needrestart would now stop the old agent.
+		[[ $(within needrestart -l -b -r l) == *raftlock.service* ]] || fail 'needrestart overlooks the outdated agent'
+	fi
 
 	remove_package
 	for path in /usr/bin/raftlock /usr/bin/raftlock-sidecar /usr/lib/systemd/system/raftlock.service /run/raftlock.sock /run/raftlock-admin.sock; do

@@ -29,6 +29,12 @@ contents:
     dst: /usr/share/doc/raftlock/changelog.gz
     expand: true
     packager: deb
+  # As a configuration file, it also stays after a rollback to a package that lacks it.
+  - src: deploy/release/needrestart.conf
+    dst: /etc/needrestart/conf.d/raftlock.conf
+    type: config
+    file_info: {mode: 0644}
+    packager: deb
   # Directories that belong to the package, so that they are removed with it.
   - dst: /etc/raftlock
     type: dir

@@ -43,7 +43,7 @@ func TestFilesOfThePackageExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	scripts := regexp.MustCompile(`deploy/release/\S+`).FindAllString(string(text), -1)
+	scripts := regexp.MustCompile(`deploy/release/\S+\.sh`).FindAllString(string(text), -1)
 	if len(scripts) != 3 {
 		t.Errorf("the package has the scripts %q", scripts)
 	}
