@@ -1,9 +1,11 @@
 package docs
 
 import (
+	"cmp"
 	"fmt"
 	"os/exec"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -12,28 +14,63 @@ import (
 
 // The test imitates Debian's cron, which reads the schedule in the host's time zone, whatever CRON_TZ says.
 func TestCrontabRunsAtOneTimeInAllZones(t *testing.T) {
-	entry := regexp.MustCompile(`(?m)^\*/15 \* \* \* \* +root +(.*)$`).FindStringSubmatch(runBy(t, "docs/cron.md", t.Name())[0].text)
-	if entry == nil || strings.Count(entry[1], "%") != strings.Count(entry[1], `\%`) {
+	entry := regexp.MustCompile(`(?m)^\*(?:/(\d+))? \* \* \* \* +root +(.*)$`).FindStringSubmatch(runBy(t, "docs/cron.md", t.Name())[0].text)
+	if entry == nil || strings.Count(entry[2], "%") != strings.Count(entry[2], `\%`) {
 		t.Fatalf("the test does not know this schedule, or cron would cut the command at a %%: %q", entry)
 	}
-	command := strings.NewReplacer(`\%`, "%", "/usr/bin/raftlock", "raftlock").Replace(entry[1])
+	step, _ := strconv.Atoi(cmp.Or(entry[1], "1")) // the pattern allows only digits
 	const stubs = `date() { command date -d "@$now" "$@"; }; raftlock() { echo "$now"; }` + "\n"
 	day := time.Date(2026, time.October, 25, 0, 0, 0, 0, time.UTC) // Europe's clocks go back
-	for _, name := range []string{"UTC", "Europe/Helsinki", "Asia/Kathmandu"} {
+	for name, at := range map[string]time.Time{
+		"UTC": day.Add(4*time.Hour + 10*time.Minute), "Europe/Helsinki": day.Add(3 * time.Hour), "Asia/Kathmandu": day.Add(23*time.Hour + 59*time.Minute),
+	} {
 		zone, err := time.LoadLocation(name)
 		if err != nil {
 			t.Fatal(err)
 		}
+		command := strings.NewReplacer(`\%`, "%", "/usr/bin/raftlock", "raftlock", "03:00", at.Format("15:04")).Replace(entry[2])
 		script := stubs
 		for now := day; now.Before(day.Add(24 * time.Hour)); now = now.Add(time.Minute) {
-			if now.In(zone).Minute()%15 == 0 {
+			// To start fewer processes, try only the nearest minutes, and those that a zone can confuse with the job's.
+			distance := now.Sub(at).Abs()
+			if now.In(zone).Minute()%step == 0 && (distance < 15*time.Minute || distance%(15*time.Minute) == 0) {
 				script += fmt.Sprintf("(now=%d; %s)\n", now.Unix(), command)
 			}
 		}
 		cron := exec.Command("sh", "-e")
 		cron.Stdin, cron.Env = strings.NewReader(script), append(cron.Environ(), "TZ="+name)
-		if out, err := ends(cron); err != nil || string(out) != fmt.Sprintln(day.Add(3*time.Hour).Unix()) {
-			t.Errorf("in %s, the job runs at %q: %v", name, out, err)
+		if out, err := ends(cron); err != nil || string(out) != fmt.Sprintln(at.Unix()) {
+			t.Errorf("in %s, the job for %v runs at %q: %v", name, at, out, err)
 		}
+	}
+}
+
+// The host b waits while a's run lasts into the next period. It must leave that period's run to c.
+func TestRetriedJobRunsOnceInEachPeriod(t *testing.T) {
+	const job = `echo "$JOB runs" >>~/events; while [ -e ~/slow ]; do sleep 0.05; done`
+	recipe := strings.Replace(blockContaining(t, "docs/cron.md", "report-once"), `echo "writing the report"`, job, 1)
+	setup, _, _ := strings.Cut(recipe, "raftlock run")
+	command, _, _ := strings.Cut(recipe[len(setup):], "\n")
+	for format, next := range map[string]string{"-Idate": "2026-03-02 00:10Z", "-Ihours": "2026-03-01 23:00Z", "-Iminutes": "2026-03-01 22:55Z"} {
+		t.Run(format, func(t *testing.T) {
+			r := newRivals(t, "daily-report")
+			r.write("date", "#!/bin/sh\nexec "+r.sh("command -v date")+` -f ~/now "$@"`)
+			r.env = append(r.env, "PATH="+r.dir+":"+r.sh("echo $PATH"))
+			r.sh(setup)
+			host := func(name string) rival {
+				return r.start(name, exec.Command("sh", "-c", strings.Replace(command, "-Idate", format, 1)))
+			}
+			r.write("now", "2026-03-01 22:50Z")
+			r.write("slow", "")
+			a := host("a")
+			r.awaitEvent("a runs")
+			b := host("b")
+			r.awaitWaiters(1)
+			r.write("now", next)
+			r.remove("slow")
+			r.wantStatus(0, a, b)
+			r.wantStatus(0, host("c"))
+			r.wantEvents("a runs", "c runs")
+		})
 	}
 }

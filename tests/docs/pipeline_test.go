@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -161,6 +162,26 @@ func signalledAgain(p pipeline) {
 	p.remove("a.slow")
 }
 
+// waitedInVain checks the guide's rule for --wait, and its cure.
+func waitedInVain(p pipeline) {
+	a := p.deploySlowly("a")
+	p.push("b")
+	if status := p.sh("cd b; raftlock run -q --wait 1s production -- ./deploy.sh || echo $?"); !strings.HasSuffix(status, "75") {
+		p.Errorf("the job that waits in vain says %q, want the status 75", status)
+	}
+	p.remove("a.slow")
+	p.wantStatus(0, a, p.deploy("b"))
+	p.wantEvents("a upload", "a activate", "b upload", "b activate")
+}
+
+// newestHasNoJob checks the guide's warning about commits that start no deploy.
+func newestHasNoJob(p pipeline) {
+	p.push("a")
+	p.push("b")
+	p.wantStatus(0, p.deploy("a"))
+	p.wantEvents()
+}
+
 func TestPipeline(t *testing.T) {
 	needs.Programs(t, "git", "flock")
 	page := runBy(t, "docs/pipeline.md", t.Name())
@@ -172,6 +193,8 @@ func TestPipeline(t *testing.T) {
 		t.Fatal(err)
 	}
 	lines := jobs["deploy"].Script
+	t.Run("a deploy outlasts the wait", func(t *testing.T) { tryPipeline(t, gitlab(lines), page[0].text, waitedInVain) })
+	t.Run("the newest commit has no job", func(t *testing.T) { tryPipeline(t, gitlab(lines), page[0].text, newestHasNoJob) })
 	for name, runner := range map[string]ciRunner{
 		"GitHub": github(page[1].text), "GitLab": gitlab(lines), "Jenkins": jenkins(lines[0]), "GitHub with steps": github(page[3].text),
 	} {

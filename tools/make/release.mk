@@ -38,4 +38,5 @@ release-test: release ## publish: install, upgrade and remove the packages in fr
 	diff dist/SHA256SUMS $(BIN)/release/again/SHA256SUMS
 	$(GO) test -count=1 -tags release -run '^TestTestingPageWorksWithoutGo$$' ./tests/docs
 	ARCHITECTURES=$$($(GO) env GOARCH) $(RELEASE) 0.0.1 $(BIN)/release/old packages
+	$(GO) test -count=1 -tags release -run '^TestAdaptedUnits$$' ./deploy/systemd
 	deploy/release/lifecycle.sh $(BIN)/release/old dist

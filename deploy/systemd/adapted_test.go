@@ -1,0 +1,103 @@
+//go:build release
+
+package systemd
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+// The units of cron.md and leader.md with other numbers than the manual's. The test waits for minutes,
+// so "make release-test" runs it.
+func TestAdaptedUnits(t *testing.T) {
+	if !needs.Root(t, "no systemd runs the manual's units") {
+		return
+	}
+	needs.Programs(t, needs.Systemd...)
+	for name, check := range map[string]func(*host){
+		"a late host neither repeats nor blocks a run": (*host).lateHost,
+		"a new schedule starts no run":                 (*host).newSchedule,
+		"a restart skips the job":                      (*host).restartedJob,
+		"a service outlasts quick failures":            (*host).quickFailures,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := boot(t)
+			h.await(``, "raftlock", "status", "--want", "serving")
+			check(h)
+		})
+	}
+}
+
+// adapt installs a unit of a page under a name, with pairs of old and new text replaced.
+func (h *host) adapt(page, unit, name string, pairs ...string) {
+	h.t.Helper()
+	h.write("/run/units/"+name, strings.NewReplacer(pairs...).Replace(blockWith(h.t, page, "# /etc/systemd/system/"+unit)))
+	h.must("systemctl", "daemon-reload")
+}
+
+func calendar(at time.Time) string { return at.UTC().Format("15:04:05 UTC") }
+
+// schedule starts a timer whose job appends its name to /run/runs. All such jobs share one lock.
+func (h *host) schedule(name, minimum, onCalendar string) {
+	h.t.Helper()
+	h.adapt("cron.md", "report.service", name+".service", "10m", minimum, "/usr/local/bin/report", "sh -c 'echo "+name+" >>/run/runs'")
+	h.adapt("cron.md", "report.timer", name+".timer", "03:00 UTC", onCalendar)
+	h.must("systemctl", "start", name+".timer")
+}
+
+func (h *host) wantRuns(want ...string) {
+	h.t.Helper()
+	if got := h.must("cat", "/run/runs"); got != strings.Join(want, "\n") {
+		h.t.Errorf("the runs are %q, want %q", got, want)
+	}
+}
+
+// Two timers stand for two hosts. One is always 15 s late, and the other misses the first run.
+func (h *host) lateHost() {
+	page, err := os.ReadFile("../../docs/cron.md")
+	rule := regexp.MustCompile("`(\\w+)` for a job that runs every minute").FindSubmatch(page)
+	if rule == nil {
+		h.t.Fatalf("cron.md gives no minimum time for a job that runs every minute: %v", err)
+	}
+	tick := time.Now()
+	h.schedule("late", string(rule[1]), tick.Add(15*time.Second).Format("*:*:05 UTC"))
+	h.await(`late`, "cat", "/run/runs")
+	h.schedule("punctual", string(rule[1]), tick.Format("*:*:05 UTC"))
+	time.Sleep(time.Until(tick.Add(85 * time.Second)))
+	h.wantRuns("late", "punctual")
+}
+
+// The new time lies between the last run and the change.
+func (h *host) newSchedule() {
+	h.schedule("report", "1s", calendar(time.Now().Add(15*time.Second)))
+	h.await(`report`, "cat", "/run/runs")
+	steps := strings.NewReplacer("04:10 UTC", calendar(time.Now().Add(2*time.Second)), "/etc/systemd/system", "/run/units")
+	time.Sleep(5 * time.Second)
+	h.must(shell(steps.Replace(blockWith(h.t, "cron.md", "daemon-reload")))...)
+	time.Sleep(5 * time.Second) // a wrong run would start within a second
+	h.expect("report.timer", "ActiveState=active")
+	h.wantRuns("report")
+}
+
+// This checks the page's warning.
+func (h *host) restartedJob() {
+	h.adapt("cron.md", "report.service", "report.service", "/usr/local/bin/report", "sh -c 'echo began >>/run/runs; sleep 60'")
+	h.must("systemctl", "start", "--no-block", "report")
+	h.await(`began`, "cat", "/run/runs")
+	h.must("systemctl", "restart", "report")
+	h.expect("report", "Result=success")
+	h.wantRuns("began")
+}
+
+// By default, systemd gives up after five starts in 10 s.
+func (h *host) quickFailures() {
+	h.adapt("leader.md", "planner.service", "planner.service", "RestartSec=5", "RestartSec=500ms", "User=planner", "User=nobody", "/usr/local/bin/planner", "false")
+	h.must("systemctl", "start", "planner")
+	h.await(`=\d\d`, "systemctl", "show", "--property=NRestarts", "planner")
+}
