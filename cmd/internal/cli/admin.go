@@ -120,7 +120,7 @@ repeat with --token.`,
 			if req.Holder, err = hex.DecodeString(session); err != nil || len(req.Holder) != sessionBytes && session != "" {
 				return exit(exitcode.Usage, fmt.Errorf("--session must be 32 hexadecimal digits, got %q; raftlock get shows the session ID", session))
 			}
-			req.One = !yes
+			req.One = !yes || isEmpty(cmd, "session")
 			return a.forceRelease(cmd, g.socket, req)
 		},
 	}
@@ -159,6 +159,10 @@ func (a *admin) forceRelease(cmd *cobra.Command, appSocket string, req *raftlock
 	}
 	err := by.callOn(cmd, force)
 	if n := resp.GetHolders(); err == nil && n > 1 {
+		// With one holder, an empty --session is allowed: raftlock get --json shows it for a plain lock.
+		if isEmpty(cmd, "session") {
+			return exit(exitcode.Usage, fmt.Errorf("nothing was done: --session is empty, and %d holders have %q; pass a session ID from raftlock get, or leave --session out to take the lock from all", n, req.Lock))
+		}
 		if !confirmed(cmd, fmt.Sprintf("%d holders have %q, and all of them will lose it. Type yes to continue: ", n, req.Lock)) {
 			return exit(exitcode.Usage, fmt.Errorf("nothing was done: %d holders have %q; select one with --session or --token, or pass --yes to take it from all", n, req.Lock))
 		}

@@ -56,7 +56,7 @@ Exit status 76: the lock is not held. 75: a holder that was asked still has it a
 		},
 	})
 	cmd.Flags().StringVar(&why, "why", "", "reason, shown to the holders")
-	cmd.Flags().DurationVar(&within, "within", 0, "wait this long for the release, and tell the holders so; a waiter may get the lock next")
+	durationVar(cmd.Flags(), &within, "within", "", 0, "wait this long for the release, and tell the holders so; a waiter may get the lock next")
 	return cmd
 }
 

@@ -24,6 +24,12 @@ func conflictFlag(f *pflag.FlagSet, status *int) {
 	f.IntVarP(status, "conflict-exit-code", "E", exitcode.NotAcquired, "exit status if the lock is held")
 }
 
+// isEmpty reports whether a flag was given with an empty value, as from an unset variable.
+func isEmpty(cmd *cobra.Command, flag string) bool {
+	f := cmd.Flag(flag)
+	return f.Changed && f.Value.String() == ""
+}
+
 // checkExitStatuses refuses numbers that cannot be exit statuses.
 func checkExitStatuses(all ...int) error {
 	for _, status := range all {

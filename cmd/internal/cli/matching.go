@@ -65,7 +65,7 @@ func (m *matchingHolds) args(cmd *cobra.Command, args []string) error {
 		return exit(exitcode.Usage, fmt.Errorf("--%s needs --pattern, --owner, --user or --tenant; --pattern '*' matches all locks", filters[given]))
 	}
 	for _, name := range selecting {
-		if flags.Changed(name) && flags.Lookup(name).Value.String() == "" {
+		if isEmpty(cmd, name) {
 			return exit(exitcode.Usage, fmt.Errorf("--%s must not be empty", name))
 		}
 	}
