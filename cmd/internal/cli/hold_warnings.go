@@ -8,9 +8,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/spf13/cobra"
-
-	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/cmd/internal/runner"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
@@ -58,13 +55,4 @@ func sharedText(l raftlock.PlainLock, ownerGiven bool) string {
 		next = "give each job its own --owner"
 	}
 	return fmt.Sprintf("%q already held %q, and shares it with this job; %s", l.Owner, l.Name, next)
-}
-
-// warn prints a warning, unless it is empty.
-func warn(cmd *cobra.Command, warning string) {
-	if warning != "" {
-		log := console.OpenLog(cmd.ErrOrStderr())
-		defer log.Close()
-		_, _ = fmt.Fprintf(log, "raftlock: warning: %s\n", warning)
-	}
 }

@@ -101,6 +101,9 @@ func (a *acquisition) run(cmd *cobra.Command, lock string) error {
 	if err := a.check(cmd); err != nil {
 		return err
 	}
+	if a.req.TTL == 0 {
+		warn(cmd, fmt.Sprintf("--ttl 0 means the default of %v, not forever; pass a TTL between %v and %v", plainTTL, raftlock.TTLMin, raftlock.TTLMax))
+	}
 	ctx, done := interruptible(cmd.Context())
 	defer done()
 	cmd.SetContext(ctx)

@@ -48,6 +48,7 @@ Exit status 75: refused, nothing changed; the output says what to do.`,
   raftlock admin recover --now`,
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
+		PreRun:            a.warnOfIgnoredSocket,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, done := interruptible(cmd.Context())
 			defer done()
@@ -245,6 +246,7 @@ recovered from this one. Safe to repeat.`,
 		Example:           "  raftlock admin follow",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
+		PreRun:            a.warnOfIgnoredSocket,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var resp *raftlockv1.FollowResponse
 			err := a.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) (err error) {
@@ -273,6 +275,7 @@ Danger: both clusters can grant the same lock. Stop the new cluster's agents fir
 		Example:           "  raftlock admin disown",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
+		PreRun:            a.warnOfIgnoredSocket,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var resp *raftlockv1.DisownResponse
 			err := a.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) (err error) {
