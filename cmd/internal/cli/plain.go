@@ -153,6 +153,9 @@ func (a *acquisition) await(ctx context.Context, c *raftlock.Client, stderr io.W
 	l, err := acquireOrWait(ctx, c, a.req)
 	over()
 	notice.Wait()
+	if by, ok := errors.AsType[interruptedBy](context.Cause(ctx)); ok && err != nil {
+		err = explained{fmt.Sprintf("acquire %q: %v", a.req.Lock, by), err} // the SDK's text blames the agent
+	}
 	if errors.Is(err, raftlock.ErrHeld) && (a.req.Shared || a.req.Permits > 0) && !a.quiet {
 		info, _ := c.Get(ctx, a.req.Lock, raftlock.WithPeople()) // if this fails, the error is only less detailed
 		if blocked := runner.BlockedText(info, a.terms()); blocked != "" {

@@ -130,7 +130,7 @@ func TestInterruptedAcquireLeavesTheQueue(t *testing.T) {
 	await(t, a, "wait a")
 	p.signal(syscall.SIGTERM)
 	p.exits(128 + 15)
-	p.says(`"me" may hold it`)
+	p.says(`raftlock: acquire "a": interrupted (terminated); "me" may hold it`)
 	if strings.Contains(p.stderr.String(), "is the agent running") {
 		t.Errorf("%q", p.stderr.String())
 	}

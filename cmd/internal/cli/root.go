@@ -210,6 +210,9 @@ func (g *global) reach(ctx context.Context, timeout time.Duration) error {
 		select {
 		case <-pause.C:
 		case <-ctx.Done():
+			if by, ok := errors.AsType[interruptedBy](context.Cause(ctx)); ok {
+				return g.explain(fmt.Errorf("%w while waiting for the agent: %w", by, obstacle))
+			}
 			return g.explain(fmt.Errorf("no agent for %v: %w", timeout, obstacle))
 		}
 	}
