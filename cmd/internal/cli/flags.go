@@ -15,11 +15,6 @@ import (
 // notGiven is the default of a numeric flag, and means that the flag was not set.
 const notGiven = -1
 
-func metadataFlag(f *pflag.FlagSet, metadata *map[string]string) {
-	f.StringToStringVar(metadata, "metadata", nil, "`key=value` for raftlock get; repeatable")
-	f.Lookup("metadata").DefValue = "" // not "[]"
-}
-
 func conflictFlag(f *pflag.FlagSet, status *int) {
 	f.IntVarP(status, "conflict-exit-code", "E", exitcode.NotAcquired, "exit status if the lock is held")
 }

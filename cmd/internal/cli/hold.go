@@ -7,7 +7,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"maps"
 	"os"
 	"strconv"
 	"strings"
@@ -64,7 +63,7 @@ func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
 			return exit(exitcode.Usage, fmt.Errorf("%w; choose a name for the lock's holder with --owner", err))
 		}
 	}
-	a.describe(pid)
+	a.describe(cmd, pid)
 	useless := uselessPID(pid)
 	a.granted = func(ctx context.Context, c *raftlock.Client, l raftlock.PlainLock) error {
 		err := runner.BackgroundHolder{
@@ -90,25 +89,19 @@ func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
 	return err
 }
 
-// metadataBytesMax is the cluster's limit on the keys and values of one acquire.
-const metadataBytesMax = 4 << 10
-
 // requestKey is the key of the request id in the metadata.
 const requestKey = "request-id"
 
 // describe adds the process's PID and command name to the lock's metadata. If there is room, it also
 // adds the request id, by which heldEarlier knows this command's hold.
-func (a *acquisition) describe(pid int) {
+func (a *acquisition) describe(cmd *cobra.Command, pid int) {
 	metadata := map[string]string{"pid": strconv.Itoa(pid)}
 	if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid)); err == nil {
 		metadata["command"] = strings.ToValidUTF8(strings.TrimSpace(string(name)), "")
 	}
-	maps.Copy(metadata, a.req.Metadata)
+	metadata = a.metadata.mergeAndWarn(cmd, metadata)
 	a.req.RequestID = cmp.Or(a.req.RequestID, rand.Text())
-	size := len(requestKey) + len(a.req.RequestID)
-	for k, v := range metadata {
-		size += len(k) + len(v)
-	}
+	size := metadataSize(metadata) + len(requestKey) + len(a.req.RequestID)
 	if _, given := metadata[requestKey]; !given && size <= metadataBytesMax {
 		metadata[requestKey] = a.req.RequestID
 	}

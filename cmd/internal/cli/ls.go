@@ -26,6 +26,7 @@ const listMax = 1000
 type listing struct {
 	*global
 	filter                   raftlock.Filter
+	metadata                 metadataFlag
 	user                     string
 	stale, all, long, byUser bool
 	limit                    int
@@ -52,6 +53,7 @@ A name with invisible characters or outer spaces is shown as $'...', which bash 
 			if err := ls.check(cmd); err != nil {
 				return exit(exitcode.Usage, err)
 			}
+			f.Metadata = ls.metadata.mergeAndWarn(cmd, nil)
 			show := ls.showLocks
 			if ls.byUser {
 				show = ls.showUsers
@@ -64,8 +66,7 @@ A name with invisible characters or outer spaces is shown as $'...', which bash 
 	cmd.Flags().StringVar(&f.Owner, "owner", "", "only this owner's locks (uid:1000@web-1)")
 	cmd.Flags().StringVar(&ls.user, "user", "", "only locks that this user took, under any owner name (uid:1000@web-1)")
 	cmd.Flags().BoolVar(&f.Held, "held", false, "omit locks only kept by --hold-at-least")
-	cmd.Flags().StringToStringVar(&f.Metadata, "metadata", nil, "only holders with this `key=value`; repeatable")
-	cmd.Flags().Lookup("metadata").DefValue = "" // not "[]"
+	ls.metadata.addTo(cmd.Flags(), "only holders with this `key=value`")
 	cmd.Flags().StringVar(&f.Pattern, "pattern", "", "only names that match (wildcards: * and ?)")
 	cmd.Flags().BoolVar(&ls.all, "all", false, "no limit")
 	cmd.Flags().IntVar(&ls.limit, "limit", listMax, "maximum number of locks")

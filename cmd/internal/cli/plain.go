@@ -29,6 +29,7 @@ const waitTTLMin = time.Second
 type acquisition struct {
 	*global
 	req      raftlock.PlainAcquire
+	metadata metadataFlag
 	conflict int
 	quiet    bool
 	// granted is called when the lock is held, before its token is printed. It may be nil.
@@ -50,7 +51,10 @@ the lock. Repeating the command renews the lock. See docs/shell.md.`,
 		SuggestFor:        []string{"lock", "take", "get-lock"},
 		Args:              oneLock,
 		ValidArgsFunction: g.lockNames,
-		RunE:              func(cmd *cobra.Command, args []string) error { return a.run(cmd, args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			a.req.Metadata = a.metadata.mergeAndWarn(cmd, nil)
+			return a.run(cmd, args[0])
+		},
 	})
 	cmd.Flags().SortFlags = false
 	ownerFlag(cmd, &a.req.Owner)
@@ -67,7 +71,7 @@ func (a *acquisition) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&a.req.Shared, "shared", false, "take a shared (read) lock")
 	f.IntVar(&a.req.Permits, "permits", 0, "maximum holders; --json shows the permit's number")
 	durationVar(f, &a.req.HoldAtLeast, "hold-at-least", "", 0, "keep the lock this long, even if released earlier")
-	metadataFlag(f, &a.req.Metadata)
+	a.metadata.addTo(f, "`key=value` for raftlock get")
 	f.StringVar(&a.req.RequestID, "request-id", "", "lets a retry keep its place in the queue (docs/shell.md)")
 }
 

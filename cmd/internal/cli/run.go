@@ -5,7 +5,6 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"strings"
 	"time"
 
@@ -26,7 +25,7 @@ func newRun(g *global, warden []string) *cobra.Command {
 	cfg := runner.Config{Warden: warden}
 	var wait, timeout time.Duration
 	var anonymous bool
-	var metadata map[string]string
+	var metadata metadataFlag
 	cmd := &cobra.Command{
 		Use:   "run [flags] NAME -- COMMAND [ARGUMENT...]",
 		Short: "Run a command while holding a lock",
@@ -67,7 +66,10 @@ func newRun(g *global, warden []string) *cobra.Command {
 			if !anonymous {
 				cfg.Metadata = runner.ProcessMetadata(cfg.Command[0])
 			}
-			maps.Copy(cfg.Metadata, metadata)
+			var warning string
+			if cfg.Metadata, warning = metadata.merge(cfg.Metadata); cfg.Quiet < 2 {
+				warn(cmd, warning)
+			}
 			outcome := runner.Run(cmd.Context(), cfg)
 			return &exitError{code: outcome.Code, err: outcome.Err, signal: outcome.Signal}
 		},
@@ -89,7 +91,7 @@ func newRun(g *global, warden []string) *cobra.Command {
 	f.IntVar(&cfg.Terms.Permits, "permits", 0, "maximum holders; RAFTLOCK_PERMIT has the permit's number, from 0")
 	durationVar(f, &cfg.Terms.AtLeast, "hold-at-least", "", 0, "keep the lock this long, even after the command; implies --try without --wait")
 	durationVar(f, &cfg.Terms.AtMost, "hold-at-most", "", 0, "stop the command after this time")
-	metadataFlag(f, &metadata)
+	metadata.addTo(f, "`key=value` for raftlock get")
 	f.BoolVar(&anonymous, "anonymous", false, "hide pid, command, user and started from raftlock get")
 	// Hide the default (-1) from the help: pflag omits a default of "0".
 	f.Lookup("error-exit-code").DefValue = "0"
