@@ -3,7 +3,6 @@
 package runner
 
 import (
-	"fmt"
 	"os"
 	"os/signal"
 	"syscall"
@@ -40,7 +39,7 @@ func startGroup(command, env []string) (*group, int, error) {
 		return err
 	})
 	if err != nil {
-		return nil, statusOf(err), fmt.Errorf("%s: %w", program, err)
+		return nil, statusOf(err), startError(program, err)
 	}
 	signal.Ignore(syscall.SIGTTIN, syscall.SIGTTOU) // only now, or the command would ignore them too
 	return g, 0, nil

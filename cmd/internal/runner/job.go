@@ -3,7 +3,6 @@
 package runner
 
 import (
-	"fmt"
 	"runtime"
 	"slices"
 	"strconv"
@@ -59,7 +58,7 @@ func startJob(cfg *Config, env []string, runner int, killDue func() time.Duratio
 		return err
 	})
 	if err != nil {
-		return nil, statusOf(err), fmt.Errorf("%s: %w", program, err)
+		return nil, statusOf(err), startError(program, err)
 	}
 	j.command = j.pid
 	_, _ = unix.Setsid() // cannot fail: this process is not a process group leader

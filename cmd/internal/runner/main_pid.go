@@ -3,7 +3,6 @@
 package runner
 
 import (
-	"fmt"
 	"os"
 	"runtime"
 	"slices"
@@ -46,5 +45,5 @@ func Exec(args []string) (int, error) {
 	if err == nil {
 		err = execute(program, argv, func(program string, argv []string) error { return syscall.Exec(program, argv, env) })
 	}
-	return statusOf(err), fmt.Errorf("%s: %w", program, err)
+	return statusOf(err), startError(program, err)
 }
