@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/fsm/command"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -60,6 +61,13 @@ func lockInfo(l fsm.LockInfo, view *fsm.View) raftlock.LockInfo {
 	out := raftlock.LockInfo{
 		Name: l.Lock, Held: true, Token: l.Holder.Token, Owner: l.Holder.Owner, Agent: l.Holder.Agent, User: view.User(l.Holder),
 		Waiters: l.Waiters, Revoked: l.Revoked, TTL: time.Duration(l.TTLNanos), Metadata: map[string]string{},
+		Shared: l.Holder.Mode == command.Mode_MODE_SHARED, Permit: permitOf(l.Holder),
+	}
+	if l.Holders > 1 {
+		out.Holders = l.Holders
+	}
+	for _, h := range l.HeldBy {
+		out.HeldBy = append(out.HeldBy, holder(h, view))
 	}
 	if !l.Plain {
 		out.Session = hex.EncodeToString(l.Holder.Session)
@@ -68,4 +76,24 @@ func lockInfo(l fsm.LockInfo, view *fsm.View) raftlock.LockInfo {
 		out.Metadata[p.Key] = p.Value
 	}
 	return out
+}
+
+// holder describes one of several holders, as a stale read does.
+func holder(h *command.Holder, view *fsm.View) raftlock.Holder {
+	out := raftlock.Holder{Owner: h.Owner, Agent: h.Agent, User: view.User(h), Token: h.Token, Permit: permitOf(h)}
+	if len(h.Session) == 0 {
+		out.Process = "gone"
+	} else if session, _ := view.Session(fsm.ID(h.Session)); !session.Plain {
+		out.Session = hex.EncodeToString(h.Session)
+	}
+	return out
+}
+
+// permitOf returns the number of a holder's permit, or nil if the lock is not a semaphore.
+func permitOf(h *command.Holder) *int {
+	if h.Mode != command.Mode_MODE_PERMIT {
+		return nil
+	}
+	permit := int(h.Permit)
+	return &permit
 }

@@ -21,15 +21,15 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// aBackup is a backup in which alice holds the lock "db".
-func aBackup(t *testing.T) []byte {
+// aBackup is a backup in which alice holds the lock "db", and any further commands have been applied.
+func aBackup(t *testing.T, further ...*command.Command) []byte {
 	t.Helper()
-	entry, err := proto.Marshal(&command.Entry{Format: command.FormatEntry, Term: 1, Commands: []*command.Command{
+	entry, err := proto.Marshal(&command.Entry{Format: command.FormatEntry, Term: 1, Commands: append([]*command.Command{
 		{Kind: &command.Command_Establish{Establish: &command.Establish{ClusterId: "c0ffee"}}},
 		{Kind: &command.Command_PlainAcquire{PlainAcquire: &command.PlainAcquire{
 			Owner: "alice", Lock: "db", TtlNanos: uint64(time.Minute), Identity: "uid:1",
 		}}},
-	}})
+	}, further...)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -221,6 +221,8 @@ func TestSnapshotInspectRefuses(t *testing.T) {
 		"cut":            {good[:len(good)-5], "ended early"},
 		"damaged":        {damaged, "bad snapshot"},
 		"foreign":        {[]byte("PK\x03\x04 some archive"), "RaftLock did not write it"},
+		"gzipped":        {[]byte("\x1f\x8b\x08\x00"), "is compressed; decompress it, and use the new file: gzip -dc < "},
+		"zstd":           {[]byte("\x28\xb5\x2f\xfd\x04"), "zstd -dc < "},
 		"of the future":  {[]byte("raftlock fsm 9\nand so on"), "a later version of RaftLock wrote it"},
 		"empty":          {nil, "ended early"},
 		"does not exist": {nil, "no such file"},
@@ -237,5 +239,33 @@ func TestSnapshotInspectRefuses(t *testing.T) {
 				t.Errorf("%d, %q, %q", code, out, errs)
 			}
 		})
+	}
+}
+
+func TestSnapshotInspectShowsAllHolders(t *testing.T) {
+	commands := []*command.Command{{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: 2}}}}
+	for lock, terms := range map[string]*command.Terms{"pool": {Mode: command.Mode_MODE_PERMIT, Permits: 3}, "readers": {Mode: command.Mode_MODE_SHARED}} {
+		for _, owner := range []string{"bob", "carol"} {
+			commands = append(commands, &command.Command{Kind: &command.Command_PlainTake{PlainTake: &command.PlainTake{
+				Acquire: &command.PlainAcquire{Owner: owner, Lock: lock, TtlNanos: uint64(time.Minute), Identity: "uid:1"}, Terms: terms,
+			}}})
+		}
+	}
+	file := filepath.Join(t.TempDir(), "locks.snap")
+	if err := os.WriteFile(file, aBackup(t, commands...), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, out, errs := typed("snapshot", "inspect", file); !strings.Contains(out, "shared by 2\n") || !strings.Contains(out, "permits taken: 2\n") {
+		t.Errorf("%q, %q", out, errs)
+	}
+	_, out, _ := typed("snapshot", "inspect", file, "--json")
+	var contents backup.Contents
+	if err := json.Unmarshal([]byte(out), &contents); err != nil || len(contents.Locks) != 3 {
+		t.Fatalf("%v, %s", err, out)
+	}
+	for _, l := range contents.Locks[1:] {
+		if h := l.HeldBy; len(h) != 2 || h[0].Owner == h[1].Owner || h[0].Session != "" || (h[0].Permit == nil) != l.Shared {
+			t.Errorf("%+v", l)
+		}
 	}
 }
