@@ -11,8 +11,10 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -78,6 +80,9 @@ prints its pin.`,
 	return cmd
 }
 
+// tenantFileBytesMax is far above the size of any token or certificate bundle.
+const tenantFileBytesMax = 16 << 20
+
 // readOrCreate returns a file's content. If the file does not exist, it calls create first.
 func readOrCreate(cmd *cobra.Command, path string, create func() error) ([]byte, error) {
 	if _, err := os.Stat(path); err == nil {
@@ -86,8 +91,19 @@ func readOrCreate(cmd *cobra.Command, path string, create func() error) ([]byte,
 		if err := create(); err != nil {
 			return nil, err
 		}
+		if slices.Contains(cmd.Flags().Args(), standard) {
+			warn(cmd, `created a file named "-", because this command does not use standard input or output for files; to rename it, run mv ./- NAME`)
+		}
 	}
-	content, err := os.ReadFile(path)
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	content, err := io.ReadAll(io.LimitReader(f, tenantFileBytesMax+1))
+	if len(content) > tenantFileBytesMax {
+		return nil, fmt.Errorf("%s is too large: a token or certificate file must have at most %d MiB", path, tenantFileBytesMax>>20)
+	}
 	return []byte(saved.Text(string(content))), err
 }
 

@@ -56,6 +56,24 @@ func TestTokenInUTF32HasNoHash(t *testing.T) {
 	}
 }
 
+func TestTenantFileNamedDash(t *testing.T) {
+	for args, warns := range map[string]bool{"token -": true, "cert - key": true, "cert crt -": true, "token file": false, "cert crt key": false} {
+		t.Chdir(t.TempDir())
+		code, out, errs := typed(strings.Fields("tenant " + args)...)
+		if code != 0 || !strings.HasPrefix(out, "sha256:") || strings.Contains(errs, `created a file named "-"`) != warns {
+			t.Errorf("%s: %d, %q, %q", args, code, out, errs)
+		}
+	}
+}
+
+func TestTenantFileHasALimit(t *testing.T) {
+	for _, command := range []string{"token", "cert"} {
+		if code, out, errs := typed("tenant", command, "/dev/zero"); code != exitcode.Usage || out != "" || !strings.Contains(errs, "at most 16 MiB") {
+			t.Errorf("%s: %d, %q, %q", command, code, out, errs)
+		}
+	}
+}
+
 func TestTenantLines(t *testing.T) {
 	got := tenantLines([]raftlock.Tenant{
 		{Name: "bank", SidecarsMax: 2, MemoryBytesMax: 1 << 20, Requests: 1},
