@@ -43,7 +43,8 @@ func newAdmin(g *global) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "admin",
 		Short: "Revoke locks, drain or remove hosts, and manage the cluster",
-		Long:  `These commands use the agent's admin socket, which normally only root can open.`,
+		Long: `These commands use the agent's admin socket, which normally only root can open.
+Choose the agent with --admin-socket, not --socket.`,
 		Example: `  raftlock admin force-release nightly-report
   raftlock admin drain && systemctl reboot`,
 		Args: func(cmd *cobra.Command, args []string) error {

@@ -73,7 +73,7 @@ Exit status 75: --wait expired, or the drain was cancelled; do not stop the agen
 		},
 	}
 	durationVar(cmd.Flags(), &d.wait, "wait", "w", 0, "how long to wait (default: forever)")
-	durationVar(cmd.Flags(), &d.revokeAfter, "revoke-after", "", 0, "revoke remaining locks after this time (default: never)")
+	durationVar(cmd.Flags(), &d.revokeAfter, "revoke-after", "", 0, "revoke remaining locks after this time; 0 means at once (default: never)")
 	cmd.Flags().BoolVar(&d.cancel, "cancel", false, "end the drain")
 	return cmd
 }

@@ -33,7 +33,7 @@ Prefer raftlock run. Here only the token protects you if the lock is lost, and c
 can outlive the lock. To release early, set a unique --owner and use raftlock release:
 jobs with the same owner share the lock, and the first to end releases it.`,
 		Example: `  token=$(raftlock hold --pid $$ deploy --wait 1m) || exit
-  raftlock hold --pid $$ --owner "deploy-$BUILD" deploy
+  raftlock hold --pid $$ --owner "deploy-$BUILD" deploy || exit
   raftlock release --owner "deploy-$BUILD" deploy`,
 		Args:              oneLock,
 		ValidArgsFunction: g.lockNames,

@@ -68,7 +68,7 @@ A name with invisible characters or outer spaces is shown as $'...', which bash 
 	cmd.Flags().BoolVar(&f.Held, "held", false, "omit locks only kept by --hold-at-least")
 	ls.metadata.addTo(cmd.Flags(), "only holders with this `key=value`")
 	cmd.Flags().StringVar(&f.Pattern, "pattern", "", "only names that match (wildcards: * and ?)")
-	cmd.Flags().BoolVar(&ls.all, "all", false, "no limit")
+	cmd.Flags().BoolVar(&ls.all, "all", false, "no limit; overrides --limit")
 	cmd.Flags().IntVar(&ls.limit, "limit", listMax, "maximum number of locks")
 	cmd.Flags().StringVar(&f.After, "after", "", "start after this name")
 	cmd.Flags().BoolVarP(&ls.long, "long", "l", false, "show up to ten holders and waiters per lock")

@@ -19,7 +19,7 @@ func newMembers(g *global) *cobra.Command {
 		Short: "List the agents of the cluster",
 		Long: `Works without a quorum. Each column is one word, or "-" if unknown. Zones (if set),
 versions (if they differ), --prefer-leader and machines (if set) come last.
---json prints an array.`,
+--json prints an array. With --tenant it uses --admin-socket, and otherwise --socket.`,
 		SuggestFor: []string{"nodes", "agents", "peers"},
 		Example: `  raftlock members
   raftlock members --json | jq -r '.[] | select(.alive | not) | .name'`,

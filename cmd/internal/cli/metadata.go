@@ -32,7 +32,7 @@ type metadataValue struct {
 
 func (m *metadataFlag) addTo(f *pflag.FlagSet, purpose string) {
 	*m = metadataFlag{}
-	f.Var(m, "metadata", purpose+"; repeatable")
+	f.Var(m, "metadata", purpose+`; repeatable; a=1,b=2 is two pairs, and '"a=1,b=2"' is one`)
 }
 
 func (m metadataFlag) String() string { return "" }

@@ -47,7 +47,7 @@ The lock is held until raftlock release or until its TTL expires, even if your s
 dies; raftlock run frees it at once. Choose a unique owner: jobs with the same owner share
 the lock. Repeating the command renews the lock. See docs/shell.md.`,
 		Example: `  token=$(raftlock acquire deploy --owner "deploy-$BUILD" --wait 1m) || exit
-  raftlock acquire deploy --owner "deploy-$BUILD" --json | jq .token`,
+  lock=$(raftlock acquire deploy --owner "deploy-$BUILD" --json) || exit`,
 		SuggestFor:        []string{"lock", "take", "get-lock"},
 		Args:              oneLock,
 		ValidArgsFunction: g.lockNames,
@@ -63,11 +63,11 @@ the lock. Repeating the command renews the lock. See docs/shell.md.`,
 }
 
 func (a *acquisition) addFlags(f *pflag.FlagSet) {
-	durationVar(f, &a.req.TTL, "ttl", "", plainTTL, "lease duration; with --wait at least 1s")
+	durationVar(f, &a.req.TTL, "ttl", "", plainTTL, "lease duration; with --wait at least 1s; 0 means 30s, not forever")
 	durationVar(f, &a.req.Wait, "wait", "w", 0, "how long to wait for the lock")
 	conflictFlag(f, &a.conflict)
 	f.BoolVarP(&a.quiet, "quiet", "q", false, "do not report a held lock")
-	f.Int32Var(&a.req.Priority, "priority", 0, "queue priority; higher goes first")
+	f.Int32Var(&a.req.Priority, "priority", 0, "queue priority with --wait; higher goes first")
 	f.BoolVar(&a.req.Shared, "shared", false, "take a shared (read) lock")
 	f.IntVar(&a.req.Permits, "permits", 0, "maximum holders; --json shows the permit's number")
 	durationVar(f, &a.req.HoldAtLeast, "hold-at-least", "", 0, "keep the lock this long, even if released earlier")

@@ -38,7 +38,7 @@ func newRecover(a *admin) *cobra.Command {
 		Long: `The command shows what is left, asks, and starts a new cluster from this host's state.
 Reachable hosts follow. The agent exits and must be restarted; old files are kept.
 Read docs/recover.md first: the last changes are lost, and without --now all holders
-lose their locks.
+lose their locks. --timeout does not limit the recovery.
 
 Danger: if the lost hosts still run behind a partition, two clusters grant the same locks.
 If they can return with their disks, start them instead.

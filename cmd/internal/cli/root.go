@@ -40,7 +40,7 @@ func newRoot() *cobra.Command {
 		Short:   "Distributed locks, freed the instant their holder dies",
 		Long:    rootLong,
 		Example: `  raftlock run nightly-report -- ./report.sh
-  token=$(raftlock acquire deploy --owner "deploy-$BUILD" --wait 1m)
+  token=$(raftlock acquire deploy --owner "deploy-$BUILD" --wait 1m) || exit
   raftlock ls --contested
   raftlock status`,
 		SilenceUsage:  true,

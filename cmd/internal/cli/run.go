@@ -79,7 +79,7 @@ func newRun(g *global, warden []string) *cobra.Command {
 	f.SortFlags = false
 	f.BoolVarP(&cfg.Try, "try", "n", false, "do not wait for the lock")
 	durationVar(f, &wait, "wait", "w", 0, "how long to wait for the lock (default: forever)")
-	durationVar(f, &timeout, "timeout", "", 0, "how long to wait for the agent (default: 10s; with --try: 5s, only if it is running)")
+	durationVar(f, &timeout, "timeout", "", 0, "how long to wait for the agent, not for the lock (default: 10s; with --try: 5s, only if it is running)")
 	conflictFlag(f, &cfg.ConflictExit)
 	f.IntVar(&cfg.FailureExit, "error-exit-code", notGiven, "one exit status for no agent, no quorum and lock lost")
 	f.CountVarP(&cfg.Quiet, "quiet", "q", "do not report a held lock; -qq: report nothing")

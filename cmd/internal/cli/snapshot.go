@@ -29,9 +29,10 @@ const standard = "-"
 
 func newSnapshot() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:        "snapshot",
-		Short:      "Save, inspect and restore backups of all locks",
-		Long:       `A backup is one checksummed file with all locks, sessions and the last fencing token.`,
+		Use:   "snapshot",
+		Short: "Save, inspect and restore backups of all locks",
+		Long: `A backup is one checksummed file with all locks, sessions and the last fencing token.
+To save or restore one, choose the agent with --admin-socket, not --socket.`,
 		Example:    "  raftlock snapshot save locks.snap",
 		Args:       cobra.NoArgs,
 		SuggestFor: []string{"backup", "dump", "export"},
@@ -48,7 +49,8 @@ func newSnapshotSave() *cobra.Command {
 		Use:   "save FILE",
 		Short: "Save a backup of all locks",
 		Long: `It includes everything acknowledged before the command started. Any agent's admin socket
-will do. FILE appears only when complete and synced; "-" is standard output.`,
+will do. FILE appears only when complete and synced; "-" is standard output, and ignores
+--json. If you compress the file, decompress it before you inspect or restore it.`,
 		Example: `  raftlock snapshot save "locks-$(date +%F).snap"
   raftlock snapshot save locks.snap && gzip --force locks.snap`,
 		Args: cobra.ExactArgs(1),
@@ -195,7 +197,7 @@ func newSnapshotInspect() *cobra.Command {
 		Aliases: []string{"status"},
 		Short:   "Show what is in a backup",
 		Long: `Verifies the file and shows its cluster, log index, last token and locks. Needs no agent.
-"-" is standard input.`,
+"-" is standard input. If a lock has several holders, --json lists them all.`,
 		Example: `  raftlock snapshot inspect locks.snap
   raftlock snapshot inspect locks.snap --json | jq .token`,
 		Args: cobra.ExactArgs(1),
@@ -272,6 +274,7 @@ func newSnapshotRestore() *cobra.Command {
 Make sure that the lost hosts are off, start a cluster on new hosts, and run this on one
 of them. After confirmation, the backup replaces that cluster. All agents exit and must be
 restarted; old files are kept. docs/backup.md says when tokens need --above.
+--timeout does not limit the restore.
 
 Exit status 75: refused, nothing changed.`,
 		Example: `  raftlock snapshot restore locks.snap
