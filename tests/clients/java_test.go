@@ -38,7 +38,7 @@ func TestJavaFromSource(t *testing.T) {
 		needs.LeaveOut(t, "a JDK for Java 17")
 	}
 	p := newProject(t, t.TempDir())
-	p.write("Nightly.java", readSection(t, "docs/schedulers.md", "Java").code("java"))
+	p.write("Nightly.java", javaJob(t))
 	p.write("Stock.java", readSection(t, "docs/adapters.md", "A reentrant lock in Java").code("java"))
 	p.write("Forgets.java", `class Forgets { public static void main(String[] args) throws Exception {
 		new com.github.raftlock.Client(null, java.time.Duration.ofHours(1)).lock("forgotten"); } }`)

@@ -42,7 +42,7 @@ func TestNode(t *testing.T) {
 // The examples are also valid TypeScript, and the scheduled job runs only once.
 func TestNodeExamples(t *testing.T) {
 	p := newNodeProject(t)
-	p.write("cron.mts", readSection(t, "docs/schedulers.md", "Node.js").code("js"))
+	p.write("cron.mts", nodeJob(t))
 	compile := []string{"node", filepath.Join(nodeSDK, "node_modules", "typescript", "lib", "tsc.js"), "--strict", "--target", "es2022", "--module", "nodenext",
 		"--typeRoots", filepath.Join(nodeSDK, "node_modules", "@types"), "--types", "node", "--skipLibCheck", "cron.mts"}
 	for _, heading := range []string{"Take a lock", "Handle a lost lock", "Elect a leader", "Shut down"} {

@@ -18,8 +18,8 @@ import (
 func TestNodeJobOutlastsAnOutage(t *testing.T) {
 	needs.Long(t)
 	p := newNodeProject(t)
-	recipe := readSection(t, "docs/schedulers.md", "Node.js").code("js")
-	recipe = replace(t, recipe, `600_000`, `100`)
+	recipe := nodeJob(t)
+	recipe = replace(t, recipe, `600_000`, `2000`)
 	recipe = replace(t, recipe, `console\.log.*`, `$0 while (!existsSync('finish')) await sleep(50);`)
 	recipe = replace(t, recipe, `await nightly.*`, `for (;; await sleep(200)) try { $0 console.log('tried'); } catch (e) { console.log(e); }`)
 	p.write("nightly.mjs", `import { existsSync } from 'node:fs'; import { setTimeout as sleep } from 'node:timers/promises';`+recipe)
@@ -29,13 +29,26 @@ func TestNodeJobOutlastsAnOutage(t *testing.T) {
 func TestJavaJobOutlastsAnOutage(t *testing.T) {
 	needsMaven(t)
 	p := newProject(t, t.TempDir())
-	recipe := readSection(t, "docs/schedulers.md", "Java").code("java")
-	recipe = replace(t, recipe, `ofMinutes\(10\)`, `ofMillis(100)`)
+	recipe := javaJob(t)
+	recipe = replace(t, recipe, `ofMinutes\(10\)`, `ofSeconds(2)`)
 	recipe = replace(t, recipe, `System\.out.*`, `$0 while (!new java.io.File("finish").exists()) Thread.sleep(50);`)
 	recipe = replace(t, recipe, `run\(.*\);`,
 		`for (;; Thread.sleep(200)) try { $0 System.out.println("tried"); } catch (RaftLockException e) { System.out.println(e); }`)
 	p.write("Nightly.java", recipe)
 	jobOutlastsAnOutage(p, "java", noPerfData, "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(root, "sdk/java/target/classes"), "Nightly.java")
+}
+
+// nodeJob returns the recipe for Node.js without its scheduler. It tries the job once.
+func nodeJob(t *testing.T) string {
+	t.Helper()
+	recipe := readSection(t, "docs/schedulers.md", "Node.js").code("js")
+	return replace(t, replace(t, recipe, `import cron .*`, ""), `cron\.schedule.*`, "await nightly();")
+}
+
+// javaJob is like nodeJob, for Java.
+func javaJob(t *testing.T) string {
+	t.Helper()
+	return replace(t, readSection(t, "docs/schedulers.md", "Java").code("java"), `(?s:while \(true\).*)`, "run(CLIENT); } }")
 }
 
 // replace replaces the only match of a pattern.

@@ -24,12 +24,17 @@ func TestSpring(t *testing.T) {
 	if err := os.CopyFS(p.dir, os.DirFS("testdata/spring")); err != nil {
 		t.Fatal(err)
 	}
-	p.write("Jobs.java", readSection(t, "docs/spring.md", "ShedLock").code("java"))
+	jobs := readSection(t, "docs/spring.md", "ShedLock").code("java")
+	p.write("Jobs.java", replace(t, jobs, `\*/\d+`, "*/5"))
+	jobs = replace(t, jobs, `\*/\d+`, "*/20")
+	jobs = replace(t, jobs, `Report\.write.*`, javaPrintsRun)
+	p.write("TwoJobs.java", replace(t, jobs, `class Jobs \{`,
+		`class TwoJobs { @Scheduled(fixedDelay = 1) public void slow() throws Exception { Thread.sleep(Long.MAX_VALUE); }`))
 	p.write("Leadership.java", readSection(t, "docs/spring.md", "Spring's leader initiator").code("java"))
 	p.write(".mvn/jvm.config", "-XX:TieredStopAtLevel=1")
 	p.run(maven("dependency:copy-dependencies")...)
 	path := strings.Join([]string{p.dir, filepath.Join(root, "sdk/java/target/classes"), p.dir + "/target/dependency/*"}, ":")
-	p.run("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", path, "App.java", "Jobs.java", "Leadership.java")
+	p.run("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", path, "App.java", "Jobs.java", "TwoJobs.java", "Leadership.java")
 
 	t.Run("ShedLock", func(t *testing.T) {
 		s := startSpring(t, path, "Jobs")
@@ -42,6 +47,11 @@ func TestSpring(t *testing.T) {
 		}
 		s.first.process.Signal(syscall.SIGTERM)
 		s.await(s.second, "^start", 1)
+	})
+
+	t.Run("ShedLock beside a slow task", func(t *testing.T) {
+		t.Parallel()
+		runsOncePerPeriod(t, p.dir, "report", 20*time.Second, "java", noPerfData, "-XX:TieredStopAtLevel=1", "-cp", path, "App", "TwoJobs")
 	})
 
 	t.Run("initiator", func(t *testing.T) {

@@ -36,7 +36,8 @@ func TestGocronRecipe(t *testing.T) {
 		"shutdown": func(s *site) {
 			a := s.runsOnA("is long")
 			must(s.T, a.Process.Signal(syscall.SIGTERM))
-			s.exits(a, 1) // gocron waits for only 10 s
+			s.exits(a, 0)
+			s.firstRunEndsAlone()
 			if next := s.turns(2)[1]; next.who != "b1" {
 				s.Errorf("the next run is %s", next.who)
 			}

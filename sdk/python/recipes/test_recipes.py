@@ -50,7 +50,7 @@ broker_transport_options = {"data_folder_in": "queue", "data_folder_out": "queue
 
 
 def eventually(true):
-    end = time.monotonic() + 120
+    end = time.monotonic() + 240
     while not true():
         assert time.monotonic() < end, "the condition did not become true"
         time.sleep(0.1)
@@ -141,6 +141,8 @@ def test_apscheduler(hosts):
 
 
 def test_celery(hosts):
+    # This story needs many tries, and a crontab has only one a minute. test_adapted.py runs the crontab.
+    hosts.recipe = hosts.recipe.replace('crontab(minute="*")', "10").replace("AT_LEAST = 30", "AT_LEAST = 9")
     hosts.start("-m", "celery", "--app", "service", "worker", "--beat")
     check_scheduled_job(hosts)
 

@@ -1,0 +1,211 @@
+"""The manual's recipes with other numbers, and with instances that start late, restart or wait for an agent.
+
+"make adapters-test" runs this. The scenarios mostly wait, so all of them run at once.
+"""
+
+import contextlib
+import itertools
+import os
+import re
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from test_recipes import CELERY_CONFIG, ROOT, eventually
+
+from raftlock.testing import Agent
+
+APPLICATION = """
+import time
+
+def write_report(token):
+    with open("../journal", "a") as journal:
+        journal.write(f"{time.time()}\\n")
+
+async def plan(token):
+    write_report(token)
+"""
+GEVENT_SERVICE = """
+from gevent import monkey; monkey.patch_all()
+import raftlock
+from myapp import write_report
+
+election = raftlock.Election(raftlock.Client(), "planner")
+
+def lead(term, ended):
+    write_report(term.token)
+    if not ended.wait(15):  # longer than the TTL
+        print("still leading", flush=True)
+    ended.wait()
+
+def application(environ, start_response): ...
+"""
+GUNICORN_HOOK = """
+def post_worker_init(worker):
+    import threading, service
+    threading.Thread(target=service.election.run, args=(service.lead,), daemon=True).start()
+"""
+CELERY = "-m celery --app service worker --beat --concurrency 1 --loglevel INFO"
+
+
+def recipe(test: str, *changes: tuple[str, str]) -> str:
+    """Return the block that names this test. Each change is a pattern and its replacement."""
+    page = (ROOT / "docs/schedulers.md").read_text() + (ROOT / "docs/asyncio.md").read_text()
+    code: str = re.findall(rf"<!-- run by: {test} -->\n```python\n(.*?)```", page, re.S)[0]
+    for pattern, replacement in changes:
+        code, count = re.subn(pattern, replacement, code)
+        assert count, f"the recipe has no {pattern}"
+    return code
+
+
+class Site(contextlib.ExitStack):
+    """Hosts that share an agent. Each reaches it through a link, which a scenario can remove."""
+
+    def __init__(self, directory: Path, agent: Agent) -> None:
+        super().__init__()
+        self.directory, self.agent = directory, agent
+        (directory / "journal").touch()
+
+    def start(self, host: str, service: str, arguments: str = "service.py") -> subprocess.Popen[bytes]:
+        home = self.directory / host
+        if not home.exists():
+            (home / "queue").mkdir(parents=True)
+            self.connect(host)
+        files = {"service": service, "myapp": APPLICATION, "broker": CELERY_CONFIG, "hook": GUNICORN_HOOK}
+        for name, text in files.items():
+            (home / f"{name}.py").write_text(text)
+        env = {**os.environ, "RAFTLOCK_SOCKET": str(home / "sock"), "CELERY_CONFIG_MODULE": "broker"}
+        command = [sys.executable, *arguments.split()]
+        with (home / "log").open("w") as log:
+            process = subprocess.Popen(command, cwd=home, env=env, stdout=log, stderr=log, process_group=0)
+        self.callback(kill, process)
+        return process
+
+    def connect(self, host: str) -> None:
+        (self.directory / host / "sock").symlink_to(self.agent.socket)
+
+    def disconnect(self, host: str) -> None:
+        (self.directory / host / "sock").unlink()
+
+    def await_log(self, host: str, text: str) -> None:
+        eventually(lambda: text in (self.directory / host / "log").read_text())
+
+    def await_runs(self, count: int) -> list[float]:
+        """Wait for at least this many runs, and return the times of all."""
+        journal = self.directory / "journal"
+        eventually(lambda: journal.read_text().count("\n") >= count)
+        return [float(line) for line in journal.read_text().split()]
+
+
+def kill(process: subprocess.Popen[bytes]) -> None:
+    if process.poll() is None:
+        os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
+def assert_once_per_period(runs: list[float], period: int) -> None:
+    assert len({run // period for run in runs}) == len(runs), runs
+
+
+def shortest_gap(runs: list[float]) -> float:
+    return min(later - earlier for earlier, later in itertools.pairwise(runs))
+
+
+def apscheduler_waits_for_its_agent(site: Site) -> None:
+    service = recipe("test_apscheduler", (r"\*/10", "*/20"))
+    site.start("a", service)
+    site.await_runs(1)
+    site.disconnect("a")
+    site.start("b", service)
+    site.await_runs(2)
+    time.sleep(6)  # past the minimum time, and within the default timeout
+    site.connect("a")
+    assert_once_per_period(site.await_runs(3), 20)
+
+
+def apscheduler_with_an_interval(site: Site) -> None:
+    interval = ('"cron", second=".*"', '"interval", seconds=20')
+    service = recipe("test_apscheduler", interval, ("AT_LEAST = 5", "AT_LEAST = 18"))
+    for host, offset in ("a", 0), ("b", 10):  # however long the imports take
+        wait = f"import time; time.sleep(({offset} - time.time()) % 20)\n"
+        site.start(host, service.replace("scheduler.add_job", wait + "scheduler.add_job"))
+    assert shortest_gap(site.await_runs(3)) > 15
+
+
+def celery_starts_at_different_times(site: Site) -> None:
+    service = recipe("test_celery", ("AT_LEAST = 30", "AT_LEAST = 16"))
+    site.start("a", service, CELERY)
+    site.await_log("a", "beat: Starting")
+    time.sleep(20)
+    site.start("b", service, CELERY)
+    runs = site.await_runs(2)
+    assert_once_per_period(runs, 60)
+    assert all(run % 60 < 16 for run in runs), f"the runs are not at full minutes: {runs}"
+
+
+def celery_is_down_when_a_run_is_due(site: Site) -> None:
+    service = recipe("test_celery", ("AT_LEAST = 30", "AT_LEAST = 16"))
+    first = site.start("a", service, CELERY)
+    site.await_log("a", "beat: Starting")
+    site.await_log("a", "ready.")
+    time.sleep(3)  # beat does not say when it has saved its schedule
+    first.terminate()
+    first.wait(120)
+    before = len(site.await_runs(0))
+    site.start("b", service, CELERY)
+    site.await_runs(before + 1)
+    time.sleep(17)  # the minimum time passes
+    site.start("a", service, CELERY)
+    assert_once_per_period(site.await_runs(before + 2), 60)
+
+
+def uvicorn_pauses_longer_than_a_step_may_take(site: Site) -> None:
+    service = recipe("test_uvicorn", ("300", "5"), ("PAUSE = 1", "PAUSE = 15"))
+    for host in "ab":
+        site.start(host, service, "-m uvicorn service:app --uds web.sock")
+    assert shortest_gap(site.await_runs(3)) > 14
+
+
+def gunicorn_preloads_with_gevent(site: Site) -> None:
+    flags = "--no-control-socket --preload -k gevent -w 3 -b unix:web.sock -c hook.py"
+    site.start("a", GEVENT_SERVICE, f"-m gunicorn {flags} service")
+    site.await_log("a", "still leading")
+    assert len(site.await_runs(1)) == 1
+    site.agent.lose("planner")
+    site.await_runs(2)
+
+
+Scenario = Callable[[Site], None]
+SCENARIOS = [
+    apscheduler_waits_for_its_agent,
+    apscheduler_with_an_interval,
+    celery_starts_at_different_times,
+    celery_is_down_when_a_run_is_due,
+    uvicorn_pauses_longer_than_a_step_may_take,
+    gunicorn_preloads_with_gevent,
+]
+
+
+@pytest.fixture(scope="module")
+def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[Scenario, Future[None]]]:
+    def run(scenario: Scenario, directory: Path) -> None:
+        with Agent() as agent, Site(directory, agent) as site:
+            try:
+                scenario(site)
+            except Exception as err:
+                for log in directory.glob("*/log"):
+                    err.add_note(f"{log}:\n{log.read_text()}")
+                raise
+
+    with ThreadPoolExecutor(len(SCENARIOS)) as pool:
+        yield {each: pool.submit(run, each, tmp_path_factory.mktemp("site")) for each in SCENARIOS}
+
+
+@pytest.mark.parametrize("scenario", SCENARIOS)
+def test_adapted(running: dict[Scenario, Future[None]], scenario: Scenario) -> None:
+    running[scenario].result()
