@@ -26,7 +26,6 @@ func TestAdaptedUnits(t *testing.T) {
 		"a service outlasts quick failures":            (*host).quickFailures,
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			h := boot(t)
 			h.await(``, "raftlock", "status", "--want", "serving")
 			check(h)
