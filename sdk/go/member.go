@@ -37,6 +37,7 @@ type Member struct {
 	attached      bool       // Join was accepted on this stream
 	joinedOnce    bool       // joined is closed
 	attempt       int        // dials since the last Attached
+	connected     bool       // there is a stream
 	downErr       error      // why there is no stream
 	reach         raftlockv1.Reason
 	ttl           time.Duration
@@ -89,7 +90,11 @@ func (m *Member) awaitJoin(ctx context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	cause := ctx.Err()
-	if m.downErr != nil {
+	switch {
+	case m.downErr == nil:
+	case m.connected && isOutdated(m.downErr, m.reach):
+		cause = &errorThatAlsoMatches{error: cause, also: m.downErr}
+	default:
 		cause = fmt.Errorf("%w: %w", cause, m.downErr)
 	}
 	applied := AppliedUnknown
@@ -170,7 +175,7 @@ func (m *Member) hasJoined() bool {
 func (m *Member) streamClosed(err error) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.attached, m.downErr = false, err
+	m.connected, m.attached, m.downErr = false, false, err
 	ttl := m.ttl
 	if ttl == 0 {
 		ttl = DefaultTTL
@@ -210,7 +215,7 @@ func (m *Member) transmit(ctx context.Context, st Stream, read <-chan struct{}) 
 func (m *Member) join(st Stream) error {
 	m.mu.Lock()
 	m.stream++
-	m.attached, m.reach = false, raftlockv1.Reason_REASON_UNSPECIFIED
+	m.connected, m.attached, m.reach = true, false, raftlockv1.Reason_REASON_UNSPECIFIED
 	m.joinTime = m.cfg.clock()
 	m.lastHeartbeat = m.joinTime
 	join := &raftlockv1.Join{Session: m.pass.id[:], Secret: m.pass.secret[:], ClockNanos: uint64(m.joinTime), ProcessKey: processKey()}

@@ -3,6 +3,8 @@ package raftlock
 import (
 	"context"
 	"errors"
+	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -144,4 +146,50 @@ func TestReachIsOfThisStreamAndOfUnanswered(t *testing.T) {
 		}
 		_ = s.Close(t.Context())
 	})
+}
+
+// An agent that restarts while its host is cut off accepts the stream, but cannot resume the session.
+func TestAgentThatIsBackIsNotCalledMissing(t *testing.T) {
+	for want, next := range map[string]func(*fake){
+		"before the agent answered":             func(*fake) {},
+		"while the agent could reach no quorum": func(f *fake) { f.tellReach(noQuorum) },
+		"without a connection": func(f *fake) {
+			f.tellReach(noQuorum)
+			synctest.Wait()
+			f.with(func() { f.away = true })
+			f.breakStream()
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFake(t)
+			s := f.session(WithDialer(func(ctx context.Context) (Stream, error) {
+				if st, err := f.dial(ctx); err == nil {
+					return st, nil
+				}
+				return nil, syscall.ENOENT
+			}))
+			defer func() { _ = s.Close(t.Context()) }()
+			l, err := s.Lock(t.Context(), "a")
+			if err != nil {
+				t.Fatal(err)
+			}
+			f.with(func() { f.away = true })
+			f.breakStream()
+			time.Sleep(time.Second)
+			f.with(func() { f.away, f.shy, f.silent = false, true, true })
+			time.Sleep(time.Second)
+			next(f)
+
+			<-l.Lost()
+			if _, err := l.Token(); !strings.Contains(err.Error(), want) {
+				t.Errorf("the loss says %q, want %q", err, want)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err = s.Lock(ctx, "b")
+			if !errors.Is(err, syscall.ENOENT) || strings.Contains(err.Error(), "no connection") != f.away {
+				t.Errorf("after a loss %s, a timeout says %q", want, err)
+			}
+		})
+	}
 }

@@ -282,11 +282,27 @@ func (s *Session) withConnectionErrorLocked(err error) error {
 	if s.downErr == nil || s.phase == phaseReady {
 		return err
 	}
+	if s.agentIsBack() {
+		return &errorThatAlsoMatches{error: err, also: s.downErr}
+	}
 	hint := ""
-	if errors.Is(s.downErr, syscall.ENOENT) || errors.Is(s.downErr, syscall.ECONNREFUSED) {
+	if nobodyListens(s.downErr) {
 		hint = " (is it running? If its socket has another path, set RAFTLOCK_SOCKET)"
 	}
 	return fmt.Errorf("no connection to %s%s: %w: %w", s.cfg.where(), hint, s.downErr, err)
+}
+
+// agentIsBack reports whether downErr is out of date, although the session is not resumed yet.
+func (s *Session) agentIsBack() bool { return s.phase != phaseDown && isOutdated(s.downErr, s.reach) }
+
+// isOutdated reports whether a new stream disproves the error before it: the agent has reported its reach on
+// this stream, or the error said that it was missing. Other errors, such as a refusal, can recur on each stream.
+func isOutdated(downErr error, reach raftlockv1.Reason) bool {
+	return reach != raftlockv1.Reason_REASON_UNSPECIFIED || nobodyListens(downErr)
+}
+
+func nobodyListens(dial error) bool {
+	return errors.Is(dial, syscall.ENOENT) || errors.Is(dial, syscall.ECONNREFUSED)
 }
 
 // String returns the session's id, as reads and logs show it, and never its secret.
@@ -390,7 +406,7 @@ func (s *Session) Close(ctx context.Context) error {
 	err := s.await(ctx, s.done, until)
 	switch {
 	case errors.Is(err, errLeaseEnded):
-		s.cfg.lines.Warn(s.log, "session closed without an answer: its lease has ended", "obstacle", s.connectionError())
+		s.cfg.lines.Warn(s.log, "session closed without an answer: its lease has ended", "obstacle", s.trouble())
 		err = nil
 	case err != nil:
 		err = s.cancelledError("close session: it ends with its lease", AppliedUnknown, err)
@@ -436,13 +452,6 @@ func (s *Session) leaseLeft(until time.Duration) (left, beat time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return max(until, s.deadline) - s.cfg.clock(), s.heartbeatInterval()
-}
-
-// connectionError returns why there is no stream, or nil.
-func (s *Session) connectionError() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.downErr
 }
 
 // graceContext returns ctx. If ctx has already ended, it returns a new context with a timeout of at
@@ -496,10 +505,12 @@ func (s *Session) expiredError(l *Lock, now time.Duration) *Error {
 		err.Detail, err.cause = "", revokedCause(l.wanted, nil)
 	case late > s.ttls.low()/3: // watchDeadlines is long overdue
 		err.Detail += fmt.Sprintf(" while this process was paused for at least %v (the TTL is %v)", late.Truncate(time.Millisecond), s.ttls.current)
-	case s.phase != phaseReady && s.downErr != nil:
+	case s.phase != phaseReady && s.downErr != nil && !s.agentIsBack():
 		err.Detail += " without a connection to " + s.cfg.where()
 	case s.reach == raftlockv1.Reason_REASON_NO_LEADER || s.reach == raftlockv1.Reason_REASON_NO_QUORUM:
 		err.Detail += fmt.Sprintf(" while the agent could reach %v", sentinel(s.reach))
+	case s.phase == phaseAttaching:
+		err.Detail += " before the agent answered on a new connection"
 	}
 	return err
 }
