@@ -110,6 +110,7 @@ func (s *Session) startAcquire(ctx context.Context, r lockRequest, t *callTrace)
 	parent, times := t.requesting(s, r.name, a)
 	var l *Lock
 	if err == nil {
+		s.cfg.warnOfUnits(r)
 		l, err = s.requestLock(ctx, a, r.atMost, parent, times)
 	}
 	return pendingAcquire{trace: t, name: a.Lock, lock: l, err: err}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -50,6 +51,8 @@ type config struct {
 	// lines takes what the SDK's own goroutines log. A client shares it with its own session and its members.
 	lines  *logqueue.Queue
 	getpid func() int
+	// wrongUnits has the parameters that warnOfUnit has logged. A client shares it with all its sessions.
+	wrongUnits *sync.Map
 	// tracers is nil for the global provider.
 	tracers trace.TracerProvider
 
@@ -151,7 +154,8 @@ var noLog = slog.New(slog.DiscardHandler)
 
 // WithLogger sets the logger for broken streams (level Debug), and for lost locks, long waits for a
 // lock that the same session holds, and sessions that were closed without an answer (Warn). By default,
-// a client's own session (Client.Lock) and all elections log to slog.Default(), and other sessions log nothing.
+// a client's own session (Client.Lock) and all elections log to slog.Default(), and other sessions log
+// only a duration that lacks its unit.
 //
 // A logger that blocks delays no renewal and no deadline. Close waits up to a second for its last lines.
 func WithLogger(log *slog.Logger) Option { return func(c *config) { c.log = log } }
@@ -162,7 +166,8 @@ func defaults() config {
 		grace:  DefaultGrace,
 		getpid: os.Getpid,
 
-		listPart: listPartMax,
+		wrongUnits: new(sync.Map),
+		listPart:   listPartMax,
 	}
 	if os.Getenv("RAFTLOCK_SOCKET") != "" {
 		c.socket = Socket()
@@ -210,6 +215,7 @@ func (c config) apply(opts []Option) (config, error) {
 		c.log = noLog
 	}
 	c.lines = new(logqueue.Queue)
+	c.warnOfUnit("the time of WithGrace", c.grace)
 	if c.clock == nil {
 		if c.clock, c.noClock = hostClock(); c.noClock != nil {
 			c.clock = processClock()

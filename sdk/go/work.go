@@ -33,6 +33,7 @@ func (l *Lock) Extend(d time.Duration) error {
 	if s.forked() {
 		return ErrForked
 	}
+	s.cfg.warnOfUnit("the time of Extend", d)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.cfg.clock()
