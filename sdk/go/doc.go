@@ -14,7 +14,8 @@
 //   - [NewClient] returns a client, which renews its locks until [Client.Close]. Keep one for the life of the process.
 //   - [Client.Lock] waits for a lock. [Client.TryLock] fails with [ErrHeld] if the lock is taken.
 //   - [Lock.Token] returns the fencing token, or [ErrLost] if the lock is lost.
-//   - [Lock.Context] is cancelled when the lock is lost, so pass it to your work.
+//   - [Lock.Context] is cancelled when the lock is lost, but not with your own context. Its example
+//     shows how to stop your work with either.
 //   - [Lock.Unlock] releases the lock.
 //   - [WithSocket] says where the agent is, and [WithTTL] how long a lock lasts without a renewal.
 //

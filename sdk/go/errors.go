@@ -62,7 +62,9 @@ var (
 	ErrRevoked = errors.New("revoked")
 	// ErrSessionEnded: the session has ended, and everything that it held is lost.
 	ErrSessionEnded = errors.New("session ended")
-	// ErrExpired: the session's lease ran out.
+	// ErrExpired: the agent reported that the session's lease ran out, or it ran out while Unlock waited.
+	// A lock whose lease ends while the agent is down fails with ErrLost alone, so test for ErrLost
+	// to detect a loss.
 	ErrExpired = errors.New("expired")
 	// ErrUsedUp: the request's sequence number was already used in this session.
 	ErrUsedUp = errors.New("sequence used up")

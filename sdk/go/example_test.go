@@ -43,6 +43,35 @@ func Example() {
 	}
 }
 
+// The work stops when the lock is lost, and also when the caller's context ends.
+func ExampleLock_Context() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute) // or that of a request or an errgroup
+	defer cancel()
+	client, err := raftlock.NewClient()
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+	lock, err := client.Lock(ctx, "import")
+	if err != nil {
+		log.Print(err)
+		return
+	}
+	defer lock.Unlock(ctx)
+
+	work, stop := context.WithCancelCause(lock.Context())
+	defer stop(nil)
+	defer context.AfterFunc(ctx, func() { stop(context.Cause(ctx)) })()
+
+	token, err := lock.Token()
+	if err == nil {
+		err = write(work, token)
+	}
+	if err != nil {
+		log.Print(err)
+	}
+}
+
 // TryLock does not wait. If somebody else holds the lock, it returns ErrHeld at once.
 func ExampleSession_TryLock() {
 	ctx := context.Background()

@@ -275,6 +275,9 @@ func (l *Lock) Revoked() <-chan struct{} { return l.revoked }
 
 // Context returns a context with the values of the context given to Lock. It is cancelled
 // when the lock is lost or this handle is unlocked; context.Cause tells which.
+//
+// It does not end with the context given to Lock, which limits only the wait. The example shows
+// how to stop work when either ends.
 func (l *Lock) Context() context.Context { return l.ctx }
 
 // named returns err with the lock's name in its text.

@@ -12,8 +12,9 @@ import (
 //
 // Any process that has the pass can keep the session alive, so treat it as a secret. Hand
 // it over through an inherited pipe or a file of the same user. Never put it into an
-// argument or an environment variable, where others can read it. Printing a Pass does not
-// show the secret; Encode is the only way to get it as text.
+// argument or an environment variable, where others can read it. Printing a Pass itself does
+// not show the secret. Printing a struct that has a Pass in an unexported field does, because
+// package fmt cannot call that field's methods.
 type Pass struct {
 	id     [16]byte
 	secret [32]byte

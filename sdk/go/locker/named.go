@@ -36,7 +36,10 @@ func NewNamed(client *raftlock.Client) *Named {
 	return &Named{client: client, names: map[string]*entry{}}
 }
 
-// Lock waits for the lock until ctx ends. The lock outlives ctx. Errors are those of Client.Lock.
+// Lock waits for the lock until ctx ends. The lock outlives ctx. Errors are those of Client.Lock,
+// with one exception. If ctx ends while another goroutine holds or waits for the name through this
+// Named, the error wraps only ctx.Err(): it is no *raftlock.Error, and so has no Queued. That can also
+// happen if ctx has ended before the call.
 func (n *Named) Lock(ctx context.Context, name string) error {
 	e := n.enter(name)
 	select {
