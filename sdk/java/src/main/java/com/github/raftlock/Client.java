@@ -66,6 +66,7 @@ public final class Client implements AutoCloseable {
 
   Client(String socket, Duration ttl, Duration grace, Clock clock) {
     this.grace = Duration.ofMillis(LockOptions.millis("the grace", grace, 0, LockOptions.LONGEST));
+    LockOptions.warnIfBelowOneMs("the grace", grace);
     String path = socket != null ? socket : System.getenv().getOrDefault("RAFTLOCK_SOCKET", "");
     long ttlMs = LockOptions.millis("the TTL", ttl, 200, Duration.ofHours(24));
     session = new Session(path.replaceFirst("^unix:(//)?", ""), ttlMs, clock);

@@ -78,7 +78,9 @@ public final class Lock implements AutoCloseable {
    *     changed then
    */
   public void extend(Duration holdAtMost, Duration holdAtLeast) {
-    LockOptions times = new LockOptions().holdAtMost(holdAtMost).holdAtLeast(holdAtLeast);
+    LockOptions times = new LockOptions().holdAtMost(holdAtMost);
+    // ShedLock passes what is left of a minimum time, so a tiny one gets no warning here.
+    times.holdAtLeastMs = LockOptions.millis("holdAtLeast", holdAtLeast, 0, LockOptions.LONGEST);
     try {
       replace(times);
     } catch (RaftLockException e) {

@@ -13,6 +13,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
 import net.javacrumbs.shedlock.core.ClockProvider;
 import net.javacrumbs.shedlock.core.ExtensibleLockProvider;
 import net.javacrumbs.shedlock.core.LockConfiguration;
@@ -33,6 +34,7 @@ public final class RaftLockProvider implements ExtensibleLockProvider {
   private static final Duration MIN_TTL = Duration.ofSeconds(3); // outlasts an election
   private static final Duration MAX_TTL = Duration.ofHours(24);
   private static final Duration LONGEST = Duration.ofDays(36_500);
+  private static final long PLAUSIBLE_MS = 100; // a shorter minimum time was meant as seconds
 
   // The runs that a thread has begun, the innermost first. They are weak, because a caller may
   // leave its lock to lockAtMostFor, and never unlock it.
@@ -41,6 +43,7 @@ public final class RaftLockProvider implements ExtensibleLockProvider {
 
   private final Client template;
   private final Map<Duration, Client> clients = new ConcurrentHashMap<>();
+  private final AtomicBoolean warnedOfUnit = new AtomicBoolean();
 
   /** Creates a provider for the default socket. */
   public RaftLockProvider() {
@@ -69,6 +72,7 @@ public final class RaftLockProvider implements ExtensibleLockProvider {
 
   @Override
   public Optional<SimpleLock> lock(LockConfiguration task) {
+    warnOfUnit(task);
     LockOptions options =
         new LockOptions().holdAtLeast(task.getLockAtLeastFor()).holdAtMost(atMost(task));
     Client client = clients.computeIfAbsent(ttlFor(task.getLockAtMostFor()), template::withTtl);
@@ -77,6 +81,16 @@ public final class RaftLockProvider implements ExtensibleLockProvider {
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       return Optional.empty();
+    }
+  }
+
+  private void warnOfUnit(LockConfiguration task) {
+    long ms = clamp(task.getLockAtLeastFor(), Duration.ZERO, LONGEST).toMillis();
+    if (ms > 0 && ms < PLAUSIBLE_MS && !warnedOfUnit.getAndSet(true)) {
+      String text =
+          "lock \"{0}\": lockAtLeastFor is only {1} ms, so the task can run on several instances."
+              + " A number without a unit means milliseconds: for seconds, write \"{1}s\"";
+      LOG.log(Level.WARNING, text, task.getName(), ms);
     }
   }
 

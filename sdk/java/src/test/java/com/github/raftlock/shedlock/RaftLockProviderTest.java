@@ -67,6 +67,17 @@ class RaftLockProviderTest {
   }
 
   @Test
+  void minimumTimeWithoutItsUnitIsWarnedOfOnce() {
+    try (Log log = new Log()) {
+      for (int ms : new int[] {0, 100, 30, 31}) {
+        other.lock(task("unit " + ms, HOUR, Duration.ofMillis(ms))).orElseThrow().unlock();
+      }
+      assertEquals(1, log.count("lockAtLeastFor is only"));
+      assertEquals(1, log.count("lock \"unit 30\": lockAtLeastFor is only 30 ms"));
+    }
+  }
+
+  @Test
   void taskGetsTheTokenOfItsOwnLock() throws Throwable {
     Task inner =
         () -> {
