@@ -141,8 +141,11 @@ public final class Client implements AutoCloseable {
 
   /**
    * Ends all waits, interrupts the work of {@link #lead}, and waits for it until the grace ends.
-   * Then it releases all locks; without an agent, they end with their TTL. If the work itself calls
-   * it, or after an interrupt, all this continues in the background.
+   * Then it releases all locks. If the work itself calls it, or after an interrupt, all this
+   * continues in the background.
+   *
+   * <p>If locks are held and the agent is down, it waits up to 5 s for the agent, also in a
+   * shutdown hook. A daemon thread then keeps trying until their TTL ends.
    */
   @Override
   public void close() {
@@ -154,10 +157,7 @@ public final class Client implements AutoCloseable {
       if (!works.isEmpty()) {
         closer.join();
       }
-      Thread talking = session.close();
-      if (talking != null) {
-        talking.join(Session.PATIENCE_MS);
-      }
+      session.closeAndWait();
       Warnings.flush();
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();

@@ -25,7 +25,8 @@ final class Reads {
         () -> Session.PATIENCE_MS - NANOSECONDS.toMillis(System.nanoTime() - began);
     String subject = "lock \"" + name + "\": ";
     String route = "/locks/" + HexFormat.of().withPrefix("%").formatHex(name.getBytes(UTF_8));
-    String trouble = "the agent or the leader has not answered";
+    String lastAnswer = "the agent or the leader has not answered";
+    String trouble = lastAnswer;
     for (; leftMs.getAsLong() > 0; Thread.sleep(RETRY_MS)) {
       if (session.closed) {
         throw new RaftLockException("CLOSED", subject + "the client was closed");
@@ -34,10 +35,11 @@ final class Reads {
       try {
         Json answer = request(path, route, leftMs);
         if (answer == null) {
+          trouble = lastAnswer; // an earlier failure to connect is over
           break;
         }
         String reason = answer.object("error").text("reason", "");
-        trouble = answer.object("error").text("message", reason);
+        trouble = lastAnswer = answer.object("error").text("message", reason);
         switch (reason) {
           case "" -> {
             return Optional.of(info(answer.object("lock")));

@@ -12,6 +12,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
@@ -77,6 +79,7 @@ final class Session {
   private final long ttlMs;
   private final Map<Long, Request> locks = new LinkedHashMap<>();
   private final Set<Request> unsent = new LinkedHashSet<>();
+  private final CountDownLatch closeMayReturn = new CountDownLatch(1);
   private Thread thread;
   private Connection connection;
   private String key;
@@ -88,6 +91,10 @@ final class Session {
   private long nextConnect;
   private long lastUse;
   private long hangUpAt; // 0 until close is sent
+  private long retryCloseUntil; // the end of the lease when the client was closed
+  private boolean heldAtClose; // the application had not released all its locks
+  private boolean warnedOfClose;
+  private boolean dialFailed; // trouble has the error of the last attempt to connect
   private boolean opened; // the session was welcomed
   private boolean ready; // this connection was welcomed, and takes requests
   private boolean pinned; // the application asked for the session, so it is never idle
@@ -203,11 +210,57 @@ final class Session {
           beginClose();
           long now = clock.millis();
           locks.values().forEach(hold -> expire(hold, now)); // those were lost before the close
+          if (!closed) {
+            heldAtClose = locks.values().stream().anyMatch(lock -> !lock.unlocked);
+            retryCloseUntil = until;
+            nextConnect = now;
+          }
           closed = true;
           locks.values().forEach(lock -> lock.end("CLOSED", CLOSED)); // before the agent (duty 9)
           wake();
           return thread;
         });
+  }
+
+  /**
+   * Closes the session, and waits up to 5 s for the cluster to confirm that. It waits for a missing
+   * agent only if a lock was still held: a lock's own close has waited already.
+   */
+  void closeAndWait() throws InterruptedException {
+    Thread talking = close();
+    if (talking == null) {
+      return;
+    }
+    closeMayReturn.await(PATIENCE_MS, TimeUnit.MILLISECONDS);
+    closeMayReturn.countDown(); // a second close does not wait again
+    Monitor.run(this, this::warnIfCloseIsUnconfirmed);
+    if (Monitor.call(this, () -> thread == null)) {
+      talking.join(); // it has only to return
+    }
+  }
+
+  private void warnIfCloseIsUnconfirmed() {
+    if (heldAtClose && !locks.isEmpty() && !warnedOfClose) {
+      warnedOfClose = true;
+      Warnings.add(
+          "close() is not confirmed yet, so the locks may stay taken until their TTL ends: "
+              + (trouble.isEmpty() ? NO_ANSWER : trouble));
+    }
+  }
+
+  /** Follows {@link #close} if the agent will never be back. */
+  void stopRetryingClose() {
+    Monitor.run(
+        this,
+        () -> {
+          retryCloseUntil = 0;
+          wake();
+        });
+  }
+
+  // Without a close, the cluster would keep these holds and waits until the lease ends.
+  private boolean mustRetryClose(long now) {
+    return closed && !locks.isEmpty() && now < retryCloseUntil;
   }
 
   /** Gives up a request whose caller met an error. It needs no memory. */
@@ -292,7 +345,8 @@ final class Session {
     lastUse = pinned || !locks.isEmpty() || !unsent.isEmpty() ? now : lastUse;
     boolean unwanted = connection == null && !opened && unsent.isEmpty();
     boolean ending = closed || unwanted || now - lastUse >= IDLE_MS;
-    if (connection == null && (ending ? opened : now >= nextConnect)) {
+    boolean retrying = mustRetryClose(now);
+    if (connection == null && (ending && !retrying ? opened : now >= nextConnect)) {
       connect();
     }
     if (ending && connection != null && hangUpAt == 0) {
@@ -300,10 +354,13 @@ final class Session {
       hangUpAt = now + PATIENCE_MS;
       ready = false;
     }
-    if (hangUpAt != 0 && now >= hangUpAt) {
+    if (hangUpAt != 0 && now >= hangUpAt && !retrying) {
       hangUp(NO_ANSWER);
     }
-    if (ending && connection == null) {
+    if (closed && connection == null && !(retrying && heldAtClose)) {
+      closeMayReturn.countDown();
+    }
+    if (ending && connection == null && !retrying) {
       end("CLOSED", CLOSED);
       return 0;
     }
@@ -338,10 +395,15 @@ final class Session {
       connection = new Connection(path);
     } catch (IOException | InvalidPathException e) {
       hangUp("cannot reach the agent at " + path + ": " + e.getMessage());
+      dialFailed = true;
       if (e instanceof BindException && !opened) { // this is how Java reports EACCES
         end("DENIED", trouble);
       }
       return;
+    }
+    if (dialFailed) {
+      dialFailed = false;
+      trouble = NO_ANSWER;
     }
     if (!opened) {
       key = UUID.randomUUID().toString();
@@ -360,8 +422,8 @@ final class Session {
   }
 
   private void hangUp(String why) {
-    if (hangUpAt != 0) { // the session was closed: what is asked for meanwhile gets a new one
-      forget("AGAIN", why);
+    if (hangUpAt != 0 && !mustRetryClose(clock.millis())) {
+      forget("AGAIN", why); // the session was closed: what is asked for meanwhile gets a new one
     } else {
       nextConnect = clock.millis() + 10 + (long) (Math.random() * Math.min(240, ttlMs / 9));
     }

@@ -117,6 +117,7 @@ public final class TestAgent implements AutoCloseable {
     askToStop();
     Waits.uninterruptibly(() -> process.waitFor(TIMEOUT_SECONDS, SECONDS));
     process.destroyForcibly();
+    clients.forEach(client -> client.session.stopRetryingClose());
   }
 
   private void askToStop() {

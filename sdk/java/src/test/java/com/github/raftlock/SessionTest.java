@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTimeout;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.github.raftlock.shedlock.RaftLockProvider;
@@ -19,6 +20,7 @@ import java.net.UnixDomainSocketAddress;
 import java.nio.channels.Channels;
 import java.nio.channels.ServerSocketChannel;
 import java.nio.channels.SocketChannel;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
@@ -53,15 +55,36 @@ class SessionTest {
   @BeforeEach
   void start() throws IOException {
     String socket = dir.resolve("s").toString();
-    agent = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
-    agent.bind(UnixDomainSocketAddress.of(socket));
+    startAgent();
     client = new Client(socket, HOUR, HOUR, new Clock(dir + "/uptime", () -> 0, suspendedMs::get));
   }
 
   @AfterEach
   void stop() {
     client.session.close();
+    client.session.stopRetryingClose();
     threads.shutdownNow();
+  }
+
+  private void startAgent() throws IOException {
+    agent = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
+    agent.bind(UnixDomainSocketAddress.of(dir.resolve("s")));
+  }
+
+  // Returns when the client has failed to connect.
+  private void stopAgent() throws IOException, InterruptedException {
+    agent.close();
+    Files.delete(dir.resolve("s"));
+    peer.close();
+    awaitPause();
+    while (!client.session.trouble.contains("No such file")) {
+      Thread.sleep(1);
+    }
+  }
+
+  private void restartAgent() throws IOException {
+    startAgent();
+    Monitor.run(client.session, () -> pass(250));
   }
 
   private Json accept(int protocol) throws IOException {
@@ -209,6 +232,52 @@ class SessionTest {
     assertEquals(1, accept(2).objects("locks").size());
     assertEquals(0, expect("unlock").number("token"));
     expect("close");
+  }
+
+  @Test
+  void closeWarnsOnceAndGoesOnUntilTheAgentConfirmsIt() throws Exception {
+    hold(2, new LockOptions().holdAtMost(HOUR));
+    stopAgent();
+    client.close();
+    log.await("close() is not confirmed yet");
+    assertTimeout(Duration.ofMillis(Session.PATIENCE_MS), client::close);
+    assertEquals(0, log.count("close() is not confirmed yet"));
+    restartAgent();
+    accept(2);
+    expect("close");
+    while (!client.session.trouble.isEmpty()) {
+      Thread.sleep(1);
+    }
+    stopAgent(); // before it has answered
+    restartAgent();
+    assertEquals(7, accept(2).objects("locks").get(0).number("token"));
+    expect("close");
+    Thread talking = client.session.close();
+    say("{'op':'bye','reason':'OK'}");
+    talking.join();
+  }
+
+  @Test
+  void closeWithoutLocksDoesNotWaitForTheAgentAndGivesUpWithTheLease() throws Exception {
+    threads.submit(() -> client.lock("a"));
+    accept(2);
+    expect("lock");
+    stopAgent();
+    assertTimeout(Duration.ofMillis(Session.PATIENCE_MS), client::close);
+    assertEquals(0, log.count("close()"));
+    Thread talking = client.session.close();
+    pass(HOUR.toMillis());
+    talking.join();
+  }
+
+  @Test
+  void agentThatIsBackIsNotCalledMissing() throws Exception {
+    final Lock lock = hold(2, new LockOptions());
+    stopAgent();
+    restartAgent();
+    peer = agent.accept();
+    pass(HOUR.toMillis());
+    assertTrue(lock.lost().get().endsWith("the agent has not answered"), lock.lost().get());
   }
 
   @Test
