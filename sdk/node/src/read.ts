@@ -3,7 +3,7 @@ import http from 'node:http';
 import { text } from 'node:stream/consumers';
 import { CallSite } from './error.js';
 import type { WaitOptions } from './options.js';
-import { CLOSED } from './session.js';
+import { CLOSED, NO_ANSWER } from './session.js';
 import { traceContext } from './trace.js';
 import { clearTimeout, onAbort, PATIENCE_MS, pause, setTimeout } from './wait.js';
 
@@ -54,11 +54,14 @@ export async function get(
   const over = new AbortController();
   const forget = onAbort([signal, closed], () => over.abort());
   const timer = setTimeout(() => over.abort(), timeoutMs);
-  let trouble = 'the agent has not answered';
+  let trouble = NO_ANSWER;
+  const onConnect = () => {
+    trouble = NO_ANSWER;
+  };
   try {
     while (!over.signal.aborted) {
       const socketPath = path();
-      const body = await send(socketPath, name, over.signal).catch(({ code }: NodeJS.ErrnoException) => {
+      const body = await send(socketPath, name, over.signal, onConnect).catch(({ code }: NodeJS.ErrnoException) => {
         if (code === 'EACCES') throw failure('DENIED', `this user may not open ${socketPath}`);
         if (!over.signal.aborted) trouble = `cannot reach the agent at ${socketPath}: ${code}`;
         return pause(RETRY_MS, over.signal);
@@ -80,7 +83,7 @@ export async function get(
   throw closed.aborted ? failure('CLOSED', CLOSED) : failure('TIMEOUT', `not read in ${timeoutMs} ms: ${trouble}`);
 }
 
-function send(socketPath: string, name: string, signal: AbortSignal): Promise<string> {
+function send(socketPath: string, name: string, signal: AbortSignal, onConnect: () => void): Promise<string> {
   return new Promise((resolve, reject) => {
     const request = { socketPath, path: `/locks/${encodeURIComponent(name)}`, headers: { ...traceContext() } };
     const sent = http.get({ ...request, agent: connections }, (response) => text(response).then(resolve, reject));
@@ -89,6 +92,7 @@ function send(socketPath: string, name: string, signal: AbortSignal): Promise<st
       sent.destroy();
       reject(signal.reason);
     });
+    sent.on('socket', (socket) => (socket.pending ? socket.once('connect', onConnect) : onConnect()));
     sent.on('error', reject).on('close', forget);
   });
 }

@@ -10,7 +10,7 @@ import { Warnings } from './warnings.js';
 export const CLOSED = 'the client was closed';
 const MAX_REQUESTS = 4096;
 const MAX_SLEEP_MS = 1000; // timers stand still during a suspend
-const NO_ANSWER = 'the agent has not answered';
+export const NO_ANSWER = 'the agent has not answered';
 const REVOKED = 'an administrator revoked it';
 
 // The agent limits a user's connections. So a session without requests ends after IDLE_MS, or
@@ -44,6 +44,7 @@ export class Session {
   #protocol = 0; // of the last welcome
   #lastId = 0;
   #until = 0;
+  #dialFailed = false; // trouble has the error of the last attempt to connect
   #opened = false; // the session was welcomed
   #ready = false; // this connection was welcomed
   #closing = false; // no wait may begin
@@ -172,6 +173,7 @@ export class Session {
     socket.on('error', (error: NodeJS.ErrnoException) => {
       if (this.#socket !== socket) return;
       this.trouble = `cannot reach the agent at ${path}: ${error.code}`;
+      this.#dialFailed = error.syscall === 'connect';
       if (error.code === 'EACCES' && !this.#opened) this.#end('DENIED', `this user may not open ${path}`);
     });
     socket.on('close', () => {
@@ -193,6 +195,8 @@ export class Session {
 
   // Duties 1 and 6.
   #hello(): void {
+    if (this.#dialFailed) this.trouble = NO_ANSWER;
+    this.#dialFailed = false;
     if (!this.#opened) {
       this.#key = randomUUID();
       this.#lastId = 0;

@@ -32,3 +32,14 @@ test('an unlock says "lost" only after a welcome on its connection that allows i
   await until(() => unlocks.length === 3);
   assert.deepEqual(unlocks, ['true maximum_time', 'undefined undefined', 'undefined undefined']);
 });
+
+test('an agent that is back, and has not answered yet, is not called missing', async (t) => {
+  const socket = `/tmp/raftlock-back-${process.pid}.sock`;
+  const agent = net.createServer((peer) => peer.on('error', () => {}).resume());
+  t.after(() => agent.close());
+  await using client = new Client({ socket });
+  const calls = [client.lock('a', { timeoutMs: 3000 }), client.get('a', { timeoutMs: 3000 })];
+  await assert.rejects(client.get('a', { timeoutMs: 100 }), /cannot reach the agent/);
+  agent.listen(socket);
+  await Promise.all(calls.map((call) => assert.rejects(call, /ms: the agent has not answered$/)));
+});
