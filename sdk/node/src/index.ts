@@ -32,6 +32,7 @@ export class Client implements AsyncDisposable {
     this.#session = new Session(socket, ttlMs);
     this.#works = new Works(this.#session.warnings);
     this.#graceMs = graceMs;
+    this.#session.warnings.checkUnit('graceMs', graceMs);
   }
 
   /**

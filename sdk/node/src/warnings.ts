@@ -15,6 +15,9 @@ type Kind =
   | 'trace'
   | 'waiting';
 
+/** A shorter minimum time or grace was meant as seconds. */
+const PLAUSIBLE_MS = 100;
+
 type HeldBack = { count: number; last: string };
 
 const summary = ({ count, last }: HeldBack): string => (count > 1 ? `${last} (and ${count - 1} more like it)` : last);
@@ -22,6 +25,7 @@ const summary = ({ count, last }: HeldBack): string => (count > 1 ? `${last} (an
 /** One client's warnings. One cause can hit thousands of calls, so it prints one of a kind in 5 s, and counts the others. */
 export class Warnings {
   readonly #heldBack = new Map<Kind, HeldBack>();
+  readonly #wrongUnits = new Set<string>();
 
   emit(kind: Kind, message: string): void {
     const others = this.#heldBack.get(kind);
@@ -45,6 +49,14 @@ export class Warnings {
       if (others.count) process.emitWarning(summary(others), 'RaftLockWarning');
       others.count = 0;
     }
+  }
+
+  /** Warns once for each option of a time that is too short to have been meant. */
+  checkUnit(option: string, ms: number | undefined): void {
+    if (!(ms && ms > 0 && ms < PLAUSIBLE_MS) || this.#wrongUnits.has(option)) return;
+    this.#wrongUnits.add(option);
+    const advice = `Its unit is milliseconds: for ${ms} s, write ${Math.round(ms * 1000)}`;
+    process.emitWarning(`${option} is only ${ms} ms. ${advice}`, 'RaftLockWarning');
   }
 
   /** For calls that release: to refuse one because of its arguments would keep a lock taken. */
