@@ -7,35 +7,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/raftlock/raftlock/internal/spans"
 )
-
-const (
-	// grantsKept is how many grants are remembered.
-	grantsKept = 10_000
-	// permitHolders stands for all who hold permits. They block a waiter together.
-	permitHolders = "holders of permits"
-)
-
-// grant records that a waiter was granted a lock.
-type grant struct {
-	lock, mode    string
-	token         uint64
-	agent         string        // of the waiter
-	trace, parent string        // ids of the request's trace, and of its span
-	at            time.Duration // since 1970
-}
-
-// noteGrant records the grant if s is a wait span that ended in one. The caller holds r.mu.
-func (r *receiver) noteGrant(s *spans.Span) {
-	if token, at := s.Granted(); token != 0 {
-		mode := spans.Attribute(s.GetAttributes(), "raftlock.mode")
-		r.grants = append(r.grants, grant{s.Lock(), mode, token, s.Process, string(s.GetTraceId()), string(s.GetParentSpanId()), at})
-		r.grants = r.grants[max(0, len(r.grants)-grantsKept):]
-	}
-}
 
 // mayLackHolders reports whether other agents may still send grants that were made while s waited.
 func mayLackHolders(s *spans.Span, now time.Time) bool {
@@ -47,33 +23,34 @@ func mayLackHolders(s *spans.Span, now time.Time) bool {
 	})
 }
 
-// holding is a period during a wait in which others held the lock.
-type holding struct {
-	Token uint64 `json:"token"`
-	Who   string `json:"who"`
-	// From and To are counted from the beginning of the acquire.
-	From time.Duration `json:"from"`
-	To   time.Duration `json:"to"`
-
-	fullName string
+// period is a part of a wait in which others held the lock. A queue of n waiters has n*n/2 of them, so a period
+// is cheap to make, and gets a name only if it is shown.
+type period struct {
+	*grant
+	from, to time.Duration // counted from the beginning of the acquire
 }
 
-// inMode removes the holder's name unless it held the lock alone. No span says which of several left last.
-func (h holding) inMode(mode string) holding {
-	switch mode {
-	case "shared":
-		h.Who, h.fullName = "readers", fmt.Sprintf("readers (token %d)", h.Token)
-	case "permit":
-		h.Who, h.fullName = permitHolders, permitHolders
+func (p period) took() time.Duration { return p.to - p.from }
+
+// namesOf returns a holder's short and full name. Those who held the lock together are not named, because no span
+// says which of them left last.
+func (r *receiver) namesOf(g *grant) (short, full string) {
+	switch {
+	case g.mode == "shared":
+		return "readers", fmt.Sprintf("readers (token %d)", g.token)
+	case g.mode == "permit":
+		return "holders of permits", "holders of permits"
+	case g.seenBy != nil:
+		_, who := g.seenBy.HeldBy()
+		return who, g.seenBy.Holder()
 	}
-	return h
+	owner := r.ownerOf(g)
+	return cmp.Or(owner, g.agent), fmt.Sprintf("%s on %s (token %d)", cmp.Or(owner, "a client"), g.agent, g.token)
 }
-
-func (h holding) took() time.Duration { return h.To - h.From }
 
 // blockers are those whom an acquire waited for.
 type blockers struct {
-	holders []holding
+	holders []period // sorted by token
 	// waiters were ahead in the queue, and no grant to them is known. They may have given up, or have had the lock
 	// without being traced.
 	waiters int
@@ -81,93 +58,71 @@ type blockers struct {
 	unexplained time.Duration
 }
 
-// String completes "The acquire waited behind ...". It returns "" if too little is known.
-func (b blockers) String() string {
+// describe completes "The acquire waited behind ...". It returns "" if too little is known.
+func (r *receiver) describe(b blockers) string {
 	if len(b.holders) == 0 {
 		return ""
 	}
-	longest := slices.MaxFunc(b.holders, func(x, y holding) int { return cmp.Compare(x.took(), y.took()) })
+	longest := slices.MaxFunc(b.holders, func(x, y period) int { return cmp.Compare(x.took(), y.took()) })
+	_, name := r.namesOf(longest.grant)
 	switch {
 	case b.unexplained > longest.took():
 		return ""
 	case b.waiters == 1:
-		return longest.fullName + " or an earlier waiter"
+		return name + " or an earlier waiter"
 	case b.waiters > 1:
-		return fmt.Sprintf("%s or %d earlier waiters", longest.fullName, b.waiters)
+		return fmt.Sprintf("%s or %d earlier waiters", name, b.waiters)
 	case len(b.holders) > 1:
-		return fmt.Sprintf("%s, the longest of %d holders", longest.fullName, len(b.holders))
+		return fmt.Sprintf("%s, the longest of %d holders", name, len(b.holders))
 	}
-	return longest.fullName
+	return name
 }
 
 // add adds a period. A hold that several waits have seen is listed once, and so are permits that follow each other.
-func (b *blockers) add(h holding) {
-	i := slices.IndexFunc(b.holders, func(known holding) bool {
-		return known.Token == h.Token || (known.fullName == permitHolders && h.fullName == permitHolders && known.To == h.From)
-	})
-	if i < 0 {
-		b.holders = append(b.holders, h)
-		return
+func (b *blockers) add(p period) {
+	i := len(b.holders)
+	if i > 0 && b.holders[i-1].token > p.token {
+		i = sort.Search(i, func(i int) bool { return b.holders[i].token > p.token })
 	}
-	b.holders[i].To = max(b.holders[i].To, h.To)
+	if i > 0 {
+		previous := &b.holders[i-1]
+		if previous.token == p.token || (previous.mode == "permit" && p.mode == "permit" && previous.to >= p.from) {
+			previous.to = max(previous.to, p.to)
+			return
+		}
+	}
+	b.holders = slices.Insert(b.holders, i, p)
 }
 
 // behind says whom an acquire waited for.
 func (r *receiver) behind(s *spans.Span) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.blockersOf(s).String()
+	return r.describe(r.blockersOf(s))
 }
 
 // blockersOf returns the lock's successive holders while the acquire s waited. The caller holds r.mu.
+// The next call overwrites the result.
 func (r *receiver) blockersOf(s *spans.Span) blockers {
-	b := blockers{holders: []holding{}, unexplained: s.Waited()}
+	b, began := blockers{holders: r.periods[:0], unexplained: s.Waited()}, s.Began()
 	for _, wait := range s.Waits() {
-		first, who := wait.HeldBy()
+		first, _ := wait.HeldBy()
 		if first == 0 {
 			continue
 		}
-		from := wait.Began() - s.Began()
+		from := wait.Began() - began
 		to := from + wait.Took()
-		h := holding{first, who, from, to, wait.Holder()}.inMode(spans.Attribute(wait.GetAttributes(), "raftlock.holder.mode"))
+		p := period{&grant{token: first, mode: spans.Attribute(wait.GetAttributes(), "raftlock.holder.mode"), seenBy: wait}, from, to}
 		earlier := r.grantsDuring(wait)
 		for _, g := range earlier {
-			h.To = min(max(g.at-s.Began(), h.From), to)
-			b.add(h)
-			owner := r.ownerOf(g)
-			name := fmt.Sprintf("%s on %s (token %d)", cmp.Or(owner, "a client"), g.agent, g.token)
-			h = holding{g.token, cmp.Or(owner, g.agent), h.To, to, name}.inMode(g.mode)
+			p.to = min(max(g.at-began, p.from), to)
+			b.add(p)
+			p = period{g, p.to, to}
 		}
-		b.add(h)
+		b.add(p)
 		b.waiters = max(b.waiters, int(wait.Position())-1-len(earlier))
 		b.unexplained -= wait.Took()
 	}
+	r.periods = b.holders
 	return b
-}
-
-// grantsDuring returns the grants to others during a wait.
-//
-// Grants are selected and ordered by fencing token. Timestamps are less reliable, because the hosts' clocks may differ.
-func (r *receiver) grantsDuring(wait *spans.Span) (earlier []grant) {
-	first, _ := wait.HeldBy()
-	own, _ := wait.Granted()
-	lock := wait.Lock() // unlike the SDK's span, it has a tenant's prefix
-	for _, g := range r.grants {
-		before := g.token < own || (own == 0 && g.at < wait.Began()+wait.Took())
-		if g.lock == lock && g.token > first && before {
-			earlier = append(earlier, g)
-		}
-	}
-	slices.SortFunc(earlier, func(a, b grant) int { return cmp.Compare(a.token, b.token) })
-	return earlier
-}
-
-// ownerOf returns the owner name of a grant's request. A session's request has none.
-func (r *receiver) ownerOf(g grant) string {
-	for _, received := range r.all[g.trace] {
-		if request := received.ScopeSpans[0].Spans[0]; string(request.GetSpanId()) == g.parent {
-			return spans.Attribute(request.GetAttributes(), "raftlock.owner")
-		}
-	}
-	return ""
 }

@@ -1,6 +1,8 @@
 package traceviewer
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -59,5 +61,48 @@ func TestAnAcquireIsShownOnceOtherHoldersHadTimeToReport(t *testing.T) {
 		if atOnce != wantAtOnce || atOnce+later != 1 {
 			t.Errorf("token %q: shown %d times at once, and %d times later", token, atOnce, later)
 		}
+	}
+}
+
+// queueOf returns a receiver that has seen n waiters, and the last one's acquire. Each held the lock for
+// a second, except the one with token 50.
+func queueOf(n uint64) (*receiver, *spans.Span) {
+	r := &receiver{}
+	var last *otlp.TracesData
+	for token, at := uint64(2), uint64(1); token < n+2; token, at = token+1, at+1 {
+		last = waited(fmt.Sprint("w", token), "n1", 0, at, fmt.Sprint(token), "holder.token", "1")
+		r.add(last, time.Now())
+		if token == 50 {
+			at += 99
+		}
+	}
+	return r, spans.Trees(last.ResourceSpans)[0]
+}
+
+func TestShortHoldersOfALongQueueAreSummedUp(t *testing.T) {
+	r, last := queueOf(500)
+	r.putOnPage(last)
+	got := r.drawings()[0]
+	const s = time.Second
+	want := []holding{{0, "49 holders", 0, 49 * s}, {50, "w50", 49 * s, 149 * s}, {0, "450 holders", 149 * s, 599 * s}}
+	if !slices.Equal(got.Holders, want) || got.Behind != "w50 on n1 (token 50), the longest of 500 holders" {
+		t.Errorf("behind %s: %v", got.Behind, got.Holders)
+	}
+}
+
+func TestALongerQueueCostsAWaiterNoMoreAllocations(t *testing.T) {
+	allocations := func(waiters uint64) float64 {
+		r, last := queueOf(waiters)
+		return testing.AllocsPerRun(10, func() { r.behind(last) })
+	}
+	if short, long := allocations(200), allocations(2000); long > 2*short {
+		t.Errorf("%v allocations behind 200 waiters, but %v behind 2000", short, long)
+	}
+}
+
+func TestOldGrantsAreForgotten(t *testing.T) {
+	r, _ := queueOf(grantsKept + 5)
+	if kept := r.grantsOf["deploy"]; len(kept) != grantsKept || kept[0].token != 7 {
+		t.Errorf("%d grants are kept, from token %d", len(kept), kept[0].token)
 	}
 }

@@ -38,7 +38,10 @@ type receiver struct {
 	ids    []string // trace ids, the oldest first
 	slow   []slowAcquire
 	ready  []*spans.Span // the slow acquires that are ready to show, the oldest first
-	grants []grant       // grants to waiters, the oldest first
+	grants []*grant      // grants to waiters, the oldest first
+
+	grantsOf map[string][]*grant // the same by lock, sorted by token
+	periods  []period            // the buffer of blockersOf
 }
 
 // slowAcquire is a slow acquire that is not shown yet, because spans from other processes may still
@@ -89,7 +92,7 @@ func (r *receiver) add(received *otlp.TracesData, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.all == nil {
-		r.all = map[string][]*otlp.ResourceSpans{}
+		r.all, r.grantsOf = map[string][]*otlp.ResourceSpans{}, map[string][]*grant{}
 	}
 	for _, from := range received.GetResourceSpans() {
 		for _, scope := range from.GetScopeSpans() {
@@ -133,9 +136,10 @@ func (r *receiver) next(now time.Time) []*spans.Span {
 		}
 	}
 	var found []*spans.Span
+	isFound := map[*spans.Span]bool{}
 	for _, a := range r.slow {
-		if s := calls[a]; s != nil && !incomplete[s] && !slices.Contains(found, s) {
-			found = append(found, s)
+		if s := calls[a]; s != nil && !incomplete[s] && !isFound[s] {
+			found, isFound[s] = append(found, s), true
 			r.putOnPage(s)
 		}
 	}

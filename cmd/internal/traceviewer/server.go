@@ -70,7 +70,7 @@ func (s *Server) Serve(ctx context.Context, show func(acquire *spans.Span, behin
 
 // ServeHTTP implements http.Handler. The path of the page begins with the secret.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	secret, name, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
+	secret, name, hasSlash := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	name = cmp.Or(name, "index.html")
 	switch {
 	case r.Method == http.MethodPost && r.URL.Path == "/v1/traces":
@@ -79,6 +79,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "This is raftlock trace. It receives traces at /v1/traces. To see them, open the whole link that it has printed.", http.StatusNotFound)
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		http.Error(w, "This page accepts only GET and HEAD.", http.StatusMethodNotAllowed)
+	case !hasSlash: // the page's links are relative
+		http.Redirect(w, r, "/"+s.secret+"/", http.StatusFound)
 	case name == "acquires":
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")

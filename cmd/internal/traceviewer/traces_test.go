@@ -205,13 +205,24 @@ func TestPage(t *testing.T) {
 	if len(all) != 2 || all[0].Lock != "deploy" || all[0].Behind != "ben on n3 (token 8), the longest of 2 holders" || all[0].Waited != 20*time.Second || len(all[0].Steps) != 2 {
 		t.Fatalf("%+v", all)
 	}
-	want := []holding{{7, "n1", 0, 5 * time.Second, ""}, {8, "ben", 5 * time.Second, 20 * time.Second, ""}}
+	want := []holding{{7, "n1", 0, 5 * time.Second}, {8, "ben", 5 * time.Second, 20 * time.Second}}
 	if got := all[0].Holders; !slices.Equal(got, want) {
 		t.Errorf("the holders are %v, want %v", got, want)
 	}
 	s.grants[0].at, s.grants[1].at = time.Hour, time.Hour // by the clock of another host
-	want = []holding{{7, "n1", 0, 20 * time.Second, "uid:0@n1 (token 7)"}, {8, "ben", 20 * time.Second, 20 * time.Second, "ben on n3 (token 8)"}}
+	want = []holding{{7, "n1", 0, 20 * time.Second}, {8, "ben", 20 * time.Second, 20 * time.Second}}
 	if got := s.drawings()[0].Holders; !slices.Equal(got, want) {
 		t.Errorf("with wrong clocks the holders are %v, want %v", got, want)
+	}
+}
+
+func TestTheLinkWorksWithoutItsLastSlash(t *testing.T) {
+	s := newServer(t)
+	for path, want := range map[string]string{"/" + s.secret: "/" + s.secret + "/", "/wrong": "", "/": ""} {
+		w := httptest.NewRecorder()
+		s.ServeHTTP(w, httptest.NewRequest("GET", path, nil))
+		if got := w.Header().Get("Location"); got != want {
+			t.Errorf("%s leads to %q, want %q", path, got, want)
+		}
 	}
 }

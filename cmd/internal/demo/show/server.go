@@ -98,7 +98,7 @@ func (s *Server) Close() {
 
 // ServeHTTP implements http.Handler. Every path begins with the secret.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	secret, name, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
+	secret, name, hasSlash := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	name = cmp.Or(name, "index.html")
 	switch {
 	case !page.LoopbackHost(r.Host), page.Foreign(r), subtle.ConstantTimeCompare([]byte(secret), []byte(s.secret)) != 1:
@@ -107,6 +107,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.obey(w, r, name)
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		http.Error(w, "There is nothing to send to here.", http.StatusMethodNotAllowed)
+	case !hasSlash: // the page's links are relative
+		http.Redirect(w, r, "/"+s.secret+"/", http.StatusFound)
 	case name == "state":
 		s.begun.Do(s.opened)
 		s.send(w, r)

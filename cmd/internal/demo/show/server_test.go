@@ -147,3 +147,10 @@ func TestStateIsSentAfterEachChange(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestTheLinkWorksWithoutItsLastSlash(t *testing.T) {
+	s, _, _ := serve(t)
+	if got := ask(t, "GET", strings.TrimSuffix(s.Link(), "/"), "").Request.URL.String(); got != s.Link() {
+		t.Errorf("the page is at %s, want %s", got, s.Link())
+	}
+}

@@ -57,8 +57,9 @@ function drawList() {
 }
 
 function drawHolder(h, all) {
-  const e = make('li', '', `token ${short(h.token)}, ${h.who}`);
-  e.title = `${h.who} had the lock for ${time(h.to - h.from)}, with token ${h.token}`;
+  const e = make('li', '', h.token ? `token ${short(h.token)}, ${h.who}` : h.who);
+  e.title = `${h.who} had the lock for ${time(h.to - h.from)}`;
+  if (h.token) e.title += `, with token ${h.token}`;
   place(e, h.from, h.to - h.from, all);
   return e;
 }
