@@ -16,7 +16,7 @@ const (
 	ProcessSilent = "process_silent"
 	// MaximumTime means that its client gave it up when its maximum time ended.
 	MaximumTime = "maximum_time"
-	// NotRenewed means that a plain hold was neither renewed nor released through this agent.
+	// NotRenewed means that nobody tried in time to renew or release a plain hold through this agent.
 	NotRenewed = "not_renewed"
 	// Unknown means that this agent has seen no cause.
 	Unknown = "unknown"

@@ -79,8 +79,20 @@ func (c *Client) noteAttempt(x *call) {
 	default:
 		return
 	}
-	id := fsm.PlainID(request.GetOwner(), request.GetLock())
-	if h, ok := c.holds.held[id]; ok && c.cfg.Clock() < h.deadline {
+	c.markAttempted(request.GetLock(), request.GetOwner(), cmp.Or(x.cmd.GetPlainRenew().GetToken(), x.cmd.GetPlainRelease().GetToken()))
+}
+
+// ExplainRefusedRenewal notes a renewal that this agent has refused without asking the leader. token may be 0.
+func (c *Client) ExplainRefusedRenewal(lock, owner string, token uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.markAttempted(lock, owner, token)
+}
+
+// markAttempted marks the owner's hold, unless the request is late or has another hold's token. The caller holds mu.
+func (c *Client) markAttempted(lock, owner string, token uint64) {
+	id := fsm.PlainID(owner, lock)
+	if h, ok := c.holds.held[id]; ok && c.cfg.Clock() < h.deadline && (token == 0 || token == h.token) {
 		h.attempted = true
 		c.holds.held[id] = h
 	}
@@ -112,6 +124,10 @@ func (c *Client) explainEnd(x hold, now time.Duration) {
 		if outage == explain.NoLeader.String() && !x.attempted { // a paused agent would not have seen an attempt
 			outage = ""
 		}
-		r.Lapsed(s, cmp.Or(outage, explain.NotRenewed), now)
+		cause := explain.NotRenewed
+		if x.attempted { // the attempt has failed, or this lease would have been replaced
+			cause = explain.Unknown
+		}
+		r.Lapsed(s, cmp.Or(outage, cause), now)
 	}
 }

@@ -116,3 +116,47 @@ func TestAnOutageIsBlamedOnlyIfTheOwnerTried(t *testing.T) {
 		})
 	}
 }
+
+func TestARefusedRenewalIsNotAMissingOne(t *testing.T) {
+	lookUp := func(s *cluster, owner string) {
+		get := &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: "x", Owner: owner}}
+		go func() { _, _ = s.c.Query(s.t.Context(), &linkpb.Query{Upkeep: true, Query: get}) }()
+	}
+	for _, c := range []struct {
+		name, want string
+		owner      func(*cluster)
+	}{
+		{"without a token", "unknown", func(s *cluster) { lookUp(s, "o") }},
+		{"by another owner", "not_renewed", func(s *cluster) { lookUp(s, "p") }},
+		{"by an acquire", "unknown", func(s *cluster) {
+			s.try(s.t.Context(), "x")
+			s.applied(s.proposal(), &command.Result{Code: command.Code_CODE_HELD})
+		}},
+		{"refused by this agent", "unknown", func(s *cluster) { s.c.ExplainRefusedRenewal("x", "o", 1) }},
+		{"with another hold's token", "not_renewed", func(s *cluster) { s.c.ExplainRefusedRenewal("x", "o", 7) }},
+		{"too late", "not_renewed", func(s *cluster) {
+			s.pass(time.Minute)
+			lookUp(s, "o")
+		}},
+		{"before one that succeeds", "not_renewed", func(s *cluster) {
+			s.c.ExplainRefusedRenewal("x", "o", 0)
+			s.try(s.t.Context(), "x")
+			s.grant(s.proposal())
+		}},
+	} {
+		withCluster(t, func(t *testing.T, s *cluster) {
+			var log bytes.Buffer
+			s.c.cfg.Explain = explain.New(slog.New(slog.NewTextHandler(&log, nil)), s.now())
+			s.c.cfg.Explain.LeaderAnswered(s.now())
+			s.try(t.Context(), "x")
+			s.grant(s.proposal())
+			c.owner(s)
+			synctest.Wait()
+			s.pass(time.Minute)
+			s.c.Count()
+			if !strings.Contains(log.String(), "lock=x token=1 cause="+c.want) {
+				t.Errorf("%s: want the cause %s in the log:\n%s", c.name, c.want, &log)
+			}
+		})
+	}
+}

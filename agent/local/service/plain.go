@@ -63,6 +63,7 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 	ctx = plain.WithArrival(ctx, time.Now())
 	leave, lasts, err := s.enterWait(ctx, demand{lock: q.Lock, places: 1, renews: s.a.Plain().Renews(q.Lock, q.Owner)}, changes)
 	if err != nil {
+		s.a.Plain().ExplainRefusedRenewal(q.Lock, q.Owner, 0) // an acquire by the holder is a renewal
 		outcome := s.outcomeOfEnter(ctx, err)
 		s.cfg.Metrics.Acquired(outcome)
 		if outcome != measure.Refused {
@@ -72,6 +73,7 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 	}
 	defer leave()
 	if err := s.admitAcquire(ctx, q); err != nil {
+		s.a.Plain().ExplainRefusedRenewal(q.Lock, q.Owner, 0)
 		s.cfg.Metrics.Acquired(measure.Refused)
 		return nil, err
 	}
@@ -216,6 +218,7 @@ func (s *API) Renew(ctx context.Context, q *api.RenewRequest) (*api.RenewRespons
 		return nil, err
 	}
 	if err := s.admitRenewal(identity); err != nil {
+		s.a.Plain().ExplainRefusedRenewal(q.Lock, q.Owner, q.Token)
 		return nil, err
 	}
 	defer s.pace(ctx, s.gatesOf(identity).renewals, q.Lock)()
