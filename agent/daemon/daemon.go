@@ -58,10 +58,11 @@ type Daemon struct {
 	api     *service.API
 	app     *uds.Server
 	admin   *uds.Server
-	http    *httpServer // nil: none
-	metrics *httpServer // nil: none
-	rules   *rules      // nil: there is no policy
-	tenants *tenantPort // nil: none
+	sockets []socketFile // the files of app and admin, until they are deleted
+	http    *httpServer  // nil: none
+	metrics *httpServer  // nil: none
+	rules   *rules       // nil: there is no policy
+	tenants *tenantPort  // nil: none
 
 	// cutRaft cancels raftLife, which ends Raft's outgoing connections.
 	raftLife context.Context
@@ -305,6 +306,10 @@ func (d *Daemon) openSockets() (err error) {
 		return fmt.Errorf("administrator's socket (--admin-socket): %w", err)
 	}
 	d.undo = append(d.undo, func() { _ = d.admin.Close() })
+	d.sockets = []socketFile{
+		newSocketFile(d.app.Addr(), d.opt.AppListener != nil, "raftlock.socket"),
+		newSocketFile(d.admin.Addr(), d.opt.AdminListener != nil, "raftlock-admin.socket"),
+	}
 	return nil
 }
 
@@ -412,7 +417,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		core = append(core, begin("metrics", d.metrics.run))
 		d.log.Info("serving metrics", key.Address, d.metrics.listener.Addr().String())
 	}
-	monitors = append(monitors, begin("health", d.reportHealth), begin("watchdog", d.feedWatchdog), begin("status", d.updateStatus))
+	monitors = append(monitors, begin("health", d.reportHealth), begin("watchdog", d.feedWatchdog), begin("status", d.updateStatus), begin("socket files", d.watchSockets))
 	d.log.Info("started", started...)
 	d.notify("READY=1")
 
