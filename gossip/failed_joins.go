@@ -31,27 +31,29 @@ func (p *Pool) JoinProblem() string {
 	if failed == nil {
 		return ""
 	}
-	why := failed.Error()
 	if p.isForeign(failed) {
-		why = "it does not belong to this cluster" // the log and ForeignTargets have the long text
+		return fmt.Sprintf("the last join of %s failed (it does not belong to this cluster)", failed.at) // the log and ForeignTargets have the long text
 	}
-	return fmt.Sprintf("the last join of %s failed (%s); %s", failed.at, why, p.portHint(failed.at))
+	return fmt.Sprintf("the last join of %s failed (%s); %s", failed.at, failed, p.portHint(failed.at))
 }
 
 // failedJoin returns the error of a target whose last attempt failed, or nil. It prefers a target
-// with an unusual port, because other hosts may just not have started yet.
-func (p *Pool) failedJoin() (first *joinError) {
+// that has refused this agent, and then one with an unusual port, because other hosts may just not have started yet.
+func (p *Pool) failedJoin() *joinError {
+	var unusual, usual *joinError
 	for _, t := range p.targets {
 		stored, _ := p.joinErrors.Load(t)
 		switch failed, _ := stored.(*joinError); {
 		case failed == nil:
-		case failed.at.Port() != p.usualPort():
+		case p.isForeign(failed):
 			return failed
-		case first == nil:
-			first = failed
+		case failed.at.Port() != p.usualPort():
+			unusual = cmp.Or(unusual, failed)
+		default:
+			usual = cmp.Or(usual, failed)
 		}
 	}
-	return first
+	return cmp.Or(unusual, usual)
 }
 
 // usualPort returns the port of a join target that names none.

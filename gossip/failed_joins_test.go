@@ -47,3 +47,27 @@ func TestFailedJoinIsExplained(t *testing.T) {
 		})
 	}
 }
+
+func TestAWrongKeyIsNotBlamedOnThePort(t *testing.T) {
+	for _, join := range []string{"10.0.0.2", "10.0.0.2:8000", "10.0.0.3 10.0.0.4:8000 10.0.0.2"} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := DefaultConfig()
+			cfg.Name, cfg.Incarnation, cfg.Bind, cfg.PeerAddress = "a", 42, "10.0.0.1", "10.0.0.1:7950"
+			cfg.Join, cfg.Log, cfg.ErrForeign = strings.Fields(join), new(journal).logger(), errors.New("another key")
+			pool, err := New(cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			go newJoiner(pool, func(address string) error {
+				if strings.Contains(address, "10.0.0.2") {
+					return cfg.ErrForeign
+				}
+				return errors.New("no luck")
+			}).run(t.Context())
+			time.Sleep(time.Second)
+			if got := pool.JoinProblem(); !strings.HasSuffix(got, "(it does not belong to this cluster)") {
+				t.Errorf("--join %s: got %q", join, got)
+			}
+		})
+	}
+}

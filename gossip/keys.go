@@ -3,6 +3,7 @@ package gossip
 import (
 	"context"
 	"encoding/hex"
+	"slices"
 	"strings"
 )
 
@@ -74,4 +75,18 @@ func (p *Pool) watchKeys(ctx context.Context) {
 // encrypted.
 func (p *Pool) getsPlaintext(node string) bool {
 	return p.cfg.Plaintext && p.view.Load().cannotUnseal[node]
+}
+
+// withoutCommonKey returns those of the named agents that cannot exchange packets with one that has these keys.
+// With certificates, they still connect over TCP.
+func (p *Pool) withoutCommonKey(keys keyIDs, names []string) (found []string) {
+	if keys == "" || p.cfg.Plaintext {
+		return nil
+	}
+	for _, m := range p.view.Load().members {
+		if slices.Contains(names, m.Name) && !keys.shares(m.keys) {
+			found = append(found, m.Name)
+		}
+	}
+	return found
 }

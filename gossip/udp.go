@@ -69,12 +69,15 @@ func (w *udpWatch) failed(agent string) bool {
 
 // UDPProblem returns a message that says where UDP is blocked and what to do, or "" if UDP works.
 func (p *Pool) UDPProblem() string {
-	port := p.gossipAddress().Port()
+	port, keys := p.gossipAddress().Port(), p.metadata().keys
 	w := &p.udp
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.failures < udpFailuresMin || time.Since(w.last) >= udpQuiet {
 		return ""
+	}
+	if names := p.withoutCommonKey(keys, w.agents); len(names) > 0 && !w.unsent {
+		return "gossip cannot decrypt the packets of " + strings.Join(names, ", ") + ", with which this agent has no key in common: give all hosts the same key file"
 	}
 	cause := "this host's firewall does not let gossip send UDP"
 	if !w.unsent {

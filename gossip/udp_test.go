@@ -42,3 +42,18 @@ func TestBlockedUDPIsLoggedOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestAWrongKeyIsNotBlamedOnTheFirewall(t *testing.T) {
+	for theirs, want := range map[keyIDs]string{"bbbb": "no key in common", "bbbbaaaa": "allow UDP port"} {
+		synctest.Test(t, func(t *testing.T) {
+			p := &Pool{self: sighting{metadata: metadata{keys: "aaaa"}}}
+			p.view.Store(&view{members: []Member{{Name: "h2", keys: theirs}}})
+			for range udpFailuresMin {
+				p.udp.failed("h2")
+			}
+			if got := p.UDPProblem(); !strings.Contains(got, want) {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		})
+	}
+}

@@ -43,7 +43,7 @@ func addKeys(to *api.StatusResponse, s Security, seen []Seen) {
 	}
 	// Before the agent has a cluster, the status field Doing already names these join targets.
 	if n := len(s.ForeignTargets); n > 0 && to.ClusterId != "" {
-		step := "no connection to " + s.ForeignTargets[0]
+		step := "no connection to " + s.ForeignTargets[0] // the CLI looks for these words
 		if n > 1 {
 			step += fmt.Sprintf(" (and %d more)", n-1)
 		}

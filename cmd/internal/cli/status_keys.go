@@ -3,9 +3,11 @@ package cli
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/api/health"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -15,7 +17,7 @@ func security(s raftlock.Status) string {
 	var b strings.Builder
 	var keys []string
 	for _, k := range s.Keys {
-		on := "on all agents"
+		on := onKnownAgents(s)
 		if some := k.Missing; len(some) > agentsNamed {
 			on = fmt.Sprintf("missing on %s and %d more", strings.Join(some[:agentsNamed], ", "), len(some)-agentsNamed)
 		} else if len(some) > 0 {
@@ -36,6 +38,20 @@ func security(s raftlock.Status) string {
 		fmt.Fprintf(&b, "tls:      this agent's certificate expires at %s\n", at.UTC().Format(time.DateTime+" MST"))
 	}
 	return b.String()
+}
+
+// onKnownAgents says who has a key that nobody is known to lack. Agents without a common key do not gossip, so
+// they cannot tell each other which keys they have.
+func onKnownAgents(s raftlock.Status) string {
+	// Agents report a join target that refuses them only in these words.
+	refused := slices.ContainsFunc(s.Outlook, func(line string) bool { return strings.HasPrefix(line, "no connection to ") })
+	switch {
+	case s.HasQuorum && (!refused || !s.Conditions.Has(health.VoterMissing)):
+		return "on all agents" // scripts wait for these words during a rotation
+	case slices.ContainsFunc(s.Nodes, func(n raftlock.Node) bool { return n.Alive && n.Name != s.Agent }):
+		return "on the agents that answer"
+	}
+	return "on this agent"
 }
 
 // betweenHosts reports whether the agents talk over a network.
