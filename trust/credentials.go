@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/pemfile"
 	"github.com/raftlock/raftlock/internal/typed"
 )
 
@@ -54,7 +55,7 @@ func keyCredential(id string, pair ed25519.PrivateKey) credential {
 // certificateCredential makes the credential of the PEM files --tls-cert, --tls-key and
 // --tls-ca. An expired certificate is no error: it can be renewed while the agent runs.
 func certificateCredential(files []string, peerName string) (*credential, error) {
-	own, err := tls.X509KeyPair([]byte(typed.Text(files[0])), []byte(typed.Text(files[1])))
+	own, err := keyPair(files[0], files[1])
 	if err != nil {
 		return nil, fmt.Errorf("--tls-cert or --tls-key: %w", err)
 	}
@@ -109,6 +110,16 @@ func certificateCredential(files []string, peerName string) (*credential, error)
 			return nil
 		},
 	}, nil
+}
+
+// keyPair parses the contents of a certificate's file and of its key's file.
+func keyPair(certificate, key string) (tls.Certificate, error) {
+	pair, err := tls.X509KeyPair([]byte(typed.Text(certificate)), []byte(typed.Text(key)))
+	if err != nil && pemfile.HasEncryptedKey(key) {
+		err = errors.New("the private key is encrypted, and the agent takes no passphrase: " +
+			"decrypt it with openssl pkey -in FILE -out NEW-FILE, and let only the agent's user read the new file")
+	}
+	return pair, err
 }
 
 func namesOf(c *x509.Certificate) []string {

@@ -94,8 +94,9 @@ func Open(c Config) (*Guard, error) {
 // Run reads the files again when they change, until ctx ends. Then it returns nil. If a file is
 // unreadable or invalid, Run logs the error and keeps the previous keys.
 func (g *Guard) Run(ctx context.Context) error {
-	reload := func(load func([]string, error) error) func([]string, error) {
+	reload := func(load func([]string, error) error, warnings func() []string) func([]string, error) {
 		return func(contents []string, err error) {
+			logWarnings(g.log, warnings())
 			if err := load(contents, err); err != nil {
 				g.log.Error("cannot reload the key file or certificates: keeping the previous ones", key.Error, err)
 			}
@@ -103,11 +104,11 @@ func (g *Guard) Run(ctx context.Context) error {
 	}
 	var running sync.WaitGroup
 	if g.keyFile != nil {
-		running.Go(func() { filewatch.Run(ctx, g.keyFile, reload(g.loadKeys), g.config.KeyFile) })
+		running.Go(func() { filewatch.Run(ctx, g.keyFile, reload(g.loadKeys, g.config.keyWarnings), g.config.KeyFile) })
 	}
 	if g.certificateFiles != nil {
 		running.Go(func() {
-			filewatch.Run(ctx, g.certificateFiles, reload(g.loadCertificate), g.config.Cert, g.config.CertKey, g.config.CA)
+			filewatch.Run(ctx, g.certificateFiles, reload(g.loadCertificate, g.config.certificateWarnings), g.config.Cert, g.config.CertKey, g.config.CA)
 		})
 	}
 	<-ctx.Done()

@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 
 	"github.com/raftlock/raftlock/internal/filewatch"
-	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -98,7 +97,7 @@ func OpenServerCertificate(certFile, keyFile string, log *slog.Logger) (*ServerC
 func (s *ServerCertificate) load(contents []string, err error) error {
 	var certificate tls.Certificate
 	if err == nil {
-		certificate, err = tls.X509KeyPair([]byte(typed.Text(contents[0])), []byte(typed.Text(contents[1])))
+		certificate, err = keyPair(contents[0], contents[1])
 	}
 	if err != nil {
 		return fmt.Errorf("--tenants-cert %s, --tenants-key %s: %w", s.paths[0], s.paths[1], err)
@@ -112,6 +111,7 @@ func (s *ServerCertificate) load(contents []string, err error) error {
 // stay open.
 func (s *ServerCertificate) Run(ctx context.Context) error {
 	filewatch.Run(ctx, s.contents, func(contents []string, err error) {
+		logWarnings(s.log, ServerCertificateWarnings(s.paths[0], s.paths[1]))
 		err = s.load(contents, err)
 		s.failure.Store(&err)
 		if err != nil {

@@ -36,6 +36,11 @@ func (o Options) validateKeys() error {
 	return errors.Join(missing, err)
 }
 
+// keyRemarks returns warnings about the parts of key and certificate files that cannot be used.
+func (o Options) keyRemarks() []string {
+	return append(o.trust().Warnings(), trust.ServerCertificateWarnings(o.TenantPort.Cert, o.TenantPort.Key)...)
+}
+
 // openTrust loads the keys and certificates.
 func (d *Daemon) openTrust() (err error) {
 	c := d.opt.trust()

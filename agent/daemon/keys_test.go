@@ -170,3 +170,16 @@ func TestWatchExpiry(t *testing.T) {
 		}
 	})
 }
+
+func TestEveryPEMFileIsCheckedForDamage(t *testing.T) {
+	o := alone(t)
+	for flag, path := range map[string]*string{
+		"--tls-cert": &o.TLSCert, "--tls-key": &o.TLSKey, "--tls-ca": &o.TLSCA, "--tenants-cert": &o.TenantPort.Cert, "--tenants-key": &o.TenantPort.Key,
+	} {
+		*path = filepath.Join(t.TempDir(), "cut.pem")
+		write(t, *path, "a title\n-----BEGIN CERTIFICATE-----\nMII")
+		if got := strings.Join(o.Remarks(), "\n"); !strings.Contains(got, flag+" "+*path+": the block at line 2 is damaged") {
+			t.Errorf("%s: got %q", flag, got)
+		}
+	}
+}

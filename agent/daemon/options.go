@@ -249,6 +249,7 @@ func (o Options) validateGossip() error {
 func (o Options) Remarks() (remarks []string) {
 	remarks = append(o.policyRemarks(), o.metricsLocksRemarks()...)
 	remarks = append(remarks, o.tenantsRemarks()...)
+	remarks = append(remarks, o.keyRemarks()...)
 	remarks = append(remarks, o.addressRemarks()...)
 	if o.Role != RoleTenant && (o.TokenFile != "" || o.Prefix != "") {
 		remarks = append(remarks, "--token-file and --prefix are ignored without --role tenant")

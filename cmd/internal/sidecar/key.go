@@ -55,7 +55,11 @@ Ids are not secret.`,
 		Example: "  raftlock-sidecar key show /etc/raftlock/cluster.key",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			guard, err := trust.Open(trust.Config{KeyFile: filepath.Clean(args[0])}) // never empty
+			config := trust.Config{KeyFile: filepath.Clean(args[0])} // never empty
+			for _, warning := range config.Warnings() {
+				_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s\n", warning)
+			}
+			guard, err := trust.Open(config)
 			if err == nil {
 				_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.Join(guard.Keys(), "\n"))
 			}
