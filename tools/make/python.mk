@@ -77,6 +77,9 @@ python-test: python-venv python-oldest programs ## clients: run only the Python 
 
 PYTHON_USERS := examples site tests/conformance tests/contract tests/fence tests/impatient tests/leaks
 
+# The stubs that examples/grpc imports. They do not pass mypy --strict themselves.
+GRPC_STUBS := $(BIN)/grpc-stubs
+
 .PHONY: python-lint
 python-lint: $(PYTHON_DEV)/$(MADE) ## clients: check the Python SDK and examples by ruff and mypy --strict
 	$(PYTHON_DEV)/bin/ruff check --quiet --cache-dir $(BIN)/ruff sdk/python
@@ -84,4 +87,8 @@ python-lint: $(PYTHON_DEV)/$(MADE) ## clients: check the Python SDK and examples
 	cd sdk/python && ../../$(PYTHON_DEV)/bin/mypy --cache-dir ../../$(BIN)/mypy
 	$(PYTHON_DEV)/bin/ruff check --quiet --cache-dir $(BIN)/ruff --config sdk/python/pyproject.toml $(PYTHON_USERS)
 	$(PYTHON_DEV)/bin/ruff format --quiet --check --diff --cache-dir $(BIN)/ruff --config sdk/python/pyproject.toml $(PYTHON_USERS)
-	$(PYTHON_DEV)/bin/mypy --strict --cache-dir $(BIN)/mypy examples/*/*.py site/*.py tests/{conformance,contract,impatient,leaks}/testdata/*.py
+	mkdir -p $(GRPC_STUBS)
+	$(PYTHON_DEV)/bin/python -m grpc_tools.protoc -I . --pyi_out $(GRPC_STUBS) --grpc_python_out $(GRPC_STUBS) api/raftlock/v1/*.proto
+	sed -i '1i # mypy: ignore-errors' $(GRPC_STUBS)/api/raftlock/v1/*.py*
+	MYPYPATH=$(GRPC_STUBS) $(PYTHON_DEV)/bin/mypy --strict --untyped-calls-exclude api.raftlock --cache-dir $(BIN)/mypy \
+		examples/*/*.py site/*.py tests/{conformance,contract,impatient,leaks}/testdata/*.py
