@@ -18,14 +18,14 @@ endings-test: python-venv node-driver java-driver ## clients: check the records 
 
 adapters-test: spring-test
 .PHONY: spring-test
-spring-test: java-driver ## clients: run the recipes for ShedLock and Spring's leader initiator in Spring
-	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -tags adapters -run '^TestSpring$$' ./tests/clients
+spring-test: java-driver node-driver ## clients: run the recipes for Spring, and the scheduled jobs in Java and Node.js
+	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -parallel 8 -tags adapters -run '^Test(Spring|NodeSchedule|JavaSchedule)$$' ./tests/clients
 
 PYTHON_RECIPES := $(BIN)/python-recipes
 
 adapters-test: python-recipes-test
 .PHONY: python-recipes-test
-python-recipes-test: $(PYTHON_RECIPES)/$(MADE) programs ## clients: run the recipes for APScheduler, Celery and uvicorn in those frameworks
+python-recipes-test: $(PYTHON_RECIPES)/$(MADE) programs ## clients: run the recipes for APScheduler, Celery, uvicorn and gunicorn in those frameworks
 	RAFTLOCK_SIDECAR='$(CURDIR)/bin/raftlock-sidecar' PYTHONPATH='$(CURDIR)/sdk/python/src' \
 		$(PYTHON_RECIPES)/bin/python -m pytest -p no:cacheprovider sdk/python/recipes
 
