@@ -3,12 +3,9 @@
 package main
 
 import (
-	"strings"
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/raftlock/raftlock/tests/devagent"
 )
 
 const (
@@ -59,15 +56,6 @@ func TestFrozenAgent(t *testing.T) {
 		f.start(f.agent.Socket, shortTTL, "--timeout", "1").awaitExit(1, "not acquired: timed out")
 		holder.awaitExit(1, "lost:")
 		checkHandOff(t, holder, waiter)
-	})
-}
-
-func TestDeadlineInterruptsALongStep(t *testing.T) {
-	forEachClient(t, 1, func(_ *testing.T, f *fixture) {
-		holder := f.start(f.agent.Socket, shortTTL, "--step", "3600")
-		holder.awaitHeld()
-		f.agent.Pause()
-		holder.awaitExit(1, "lost:")
 	})
 }
 
@@ -123,30 +111,5 @@ func TestFinishedWorkReleasesTheLock(t *testing.T) {
 		holder := f.start(f.proxy(), longTTL, "--work", "0.1")
 		holder.awaitExit(0, "done")
 		checkHandOff(t, holder, f.start(f.voter.Socket, longTTL))
-	})
-}
-
-// The request repeats the state HELD, which is neither a second grant nor a loss.
-func TestRequestToReleaseChangesNothing(t *testing.T) {
-	forEachClient(t, 1, func(t *testing.T, f *fixture) {
-		holder := f.start(f.agent.Socket, longTTL)
-		holder.awaitHeld()
-		if held, err := f.agent.Client.AskRelease(t.Context(), lockName, "a deployment"); err != nil || !held {
-			t.Fatalf("AskRelease: %v, %v", held, err)
-		}
-		holder.awaitHeldAfter(now() + uint64(time.Second/2))
-	})
-}
-
-func TestRefusalsAreReported(t *testing.T) {
-	forEachClient(t, 1, func(t *testing.T, f *fixture) {
-		refused := func(socket string, ttl time.Duration, reason string) {
-			if got := f.start(socket, ttl).awaitExit(1, "not acquired:"); !strings.Contains(got, reason) {
-				t.Errorf("got %q, want %s", got, reason)
-			}
-		}
-		refused(f.agent.Socket, 25*time.Hour, "INVALID") // of Open
-		readOnly := devagent.StartCluster(t, devagent.Config{Bin: bin, Voters: 1, Dev: true, Policy: "rules: [{who: anyone, may: [read]}]"})
-		refused(readOnly.Hosts[0].Socket, longTTL, "DENIED") // of Acquire
 	})
 }

@@ -72,7 +72,8 @@ openapi-test: programs $(PYTHON_OPENAPI)/$(MADE) ## clients: compare a real agen
 GRPCURL_BIN := $(CURDIR)/$(BIN)/grpcurl
 
 .PHONY: grpc-test
-grpc-test: programs python-venv $(PYTHON_GENERATE)/$(MADE) ## clients: run the commands of docs/grpc.md, with grpcurl and protoc
+grpc-test: programs python-venv $(PYTHON_GENERATE)/$(MADE) ## clients: run the commands of docs/grpc.md, and all tests of its examples
 	GOBIN='$(GRPCURL_BIN)' $(GO) install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4
 	PATH='$(GRPCURL_BIN):$(CURDIR)/$(PYTHON_DEV)/bin:$(CURDIR)/$(PYTHON_GENERATE)/bin':"$$PATH" RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
 		$(GO) test -count=1 -tags release -run '^TestGRPCPage$$' ./tests/docs
+	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -count=1 -tags release ./examples/grpc
