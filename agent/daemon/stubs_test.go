@@ -108,6 +108,8 @@ func stubReason(r *api.SessionResponse) api.Reason {
 	return cmp.Or(r.GetAttached().GetReason(), r.GetAnswer().GetReason(), api.Reason_REASON_OK)
 }
 
+const stubTTL = 10 * time.Second
+
 // A stubSession sends only Open, Acquire, Beat and End.
 type stubSession struct {
 	t       *testing.T
@@ -117,7 +119,6 @@ type stubSession struct {
 }
 
 func requestWithStubs(t *testing.T, conn *grpc.ClientConn, lock string) *stubSession {
-	const ttl = 10 * time.Second
 	stream, err := api.NewRaftLockClient(conn).Session(within(t))
 	if err != nil {
 		t.Fatal(err)
@@ -127,13 +128,13 @@ func requestWithStubs(t *testing.T, conn *grpc.ClientConn, lock string) *stubSes
 		t.Fatal(err)
 	}
 	s := &stubSession{t, stream, clock, make(chan struct{})}
-	open := &api.Open{Seq: 1, Session: []byte(rand.Text()[:16]), Secret: make([]byte, 32), TtlNanos: uint64(ttl), ClockNanos: uint64(s.clock())}
+	open := &api.Open{Seq: 1, Session: []byte(rand.Text()[:16]), Secret: make([]byte, 32), TtlNanos: uint64(stubTTL), ClockNanos: uint64(s.clock())}
 	go func() { // Recv reports the errors of Send
 		_ = stream.Send(&api.SessionRequest{Request: &api.SessionRequest_Open{Open: open}})
 		_ = stream.Send(&api.SessionRequest{Request: &api.SessionRequest_Acquire{Acquire: &api.Acquire{Seq: 2, Lock: lock}}})
 		for {
 			select {
-			case <-time.After(ttl / 9):
+			case <-time.After(stubTTL / 9):
 				_ = stream.Send(&api.SessionRequest{Request: &api.SessionRequest_Beat{Beat: &api.Beat{ClockNanos: uint64(s.clock())}}})
 			case <-s.sendEnd:
 				_ = stream.Send(&api.SessionRequest{Request: &api.SessionRequest_End{End: &api.End{}}})
@@ -171,10 +172,10 @@ func (s *stubSession) awaitState(state api.Standing_State) (standing *api.Standi
 	return standing
 }
 
-// awaitRenewal waits for a lease that is sent after this call.
+// awaitRenewal waits for a lease that is sent two heartbeats after this call.
 func (s *stubSession) awaitRenewal() {
 	s.t.Helper()
-	since := uint64(s.clock())
+	since := uint64(s.clock() + 2*stubTTL/9)
 	s.await(func(r *api.SessionResponse) bool { return r.GetLease().GetClockNanos() > since })
 }
 
