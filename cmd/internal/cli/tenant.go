@@ -20,6 +20,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/pemfile"
 	saved "github.com/raftlock/raftlock/internal/typed"
 )
 
@@ -66,6 +67,9 @@ prints its pin.`,
 				}
 				return createCertificate(args[0], args[1])
 			})
+			for _, warning := range pemfile.Warnings(string(text)) {
+				warn(cmd, args[0]+": "+warning)
+			}
 			for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 				if block.Type == "CERTIFICATE" {
 					return printHash(cmd, block.Bytes, nil)

@@ -84,3 +84,15 @@ func TestTenantLines(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }
+
+func TestTenantCertWarnsOfADamagedBlock(t *testing.T) {
+	t.Chdir(t.TempDir())
+	_, pin, _ := typed("tenant", "cert", "crt", "key")
+	good, _ := os.ReadFile("crt")
+	if err := os.WriteFile("chain", append([]byte("-----BEGIN CERTIFICATE-----\nMII\n"), good...), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if code, out, errs := typed("tenant", "cert", "chain"); code != 0 || out != pin || !strings.Contains(errs, "chain: the block at line 1 is damaged") {
+		t.Errorf("%d, %q, %q", code, out, errs)
+	}
+}
