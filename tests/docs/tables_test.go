@@ -94,7 +94,7 @@ var others = []string{
 	"now", "since", "strict", "build", "rm", // systemctl, journalctl, mypy, docker
 	"from-file", "for", "labels", "restart", "image", "image-pull-policy", "command", "dry-run", "local", "external-name", "cert", "key", // kubectl
 	"set", "set-json", "create-namespace", "reset-then-reuse-values", "force-conflicts", "take-ownership", "server-side", // helm
-	"disable-triggers", "routines", "liquibase", "changeset", // pg_dump, mysqldump, Liquibase
+	"disable-triggers", "routines", "init-command", "liquibase", "changeset", // pg_dump, mysqldump, mysql, Liquibase
 	"enable-feature",                // prometheus
 	"without-lock", "without-guard", // examples
 	"python", "grpc", // of protoc: --python_out
@@ -280,7 +280,7 @@ func TestMetricsExist(t *testing.T) {
 		known[m.Name] = true
 		known[m.Name+"_bucket"] = m.Kind == telemetry.Histogram
 	}
-	notMetrics := []string{"lock_all", "raftlock_agent", "raftlock_tokens", "raftlock_fence", "raftlock_required", "lock_timeout"} // names in Python and SQL
+	notMetrics := []string{"lock_all", "raftlock_agent", "raftlock_tokens", "raftlock_fence", "raftlock_required", "lock_timeout", "lock_wait_timeout"} // names in Python and SQL
 	for _, page := range pages(t) {
 		for _, name := range metricName.FindAllString(read(t, page), -1) {
 			if !known[name] && !slices.Contains(notMetrics, name) {
