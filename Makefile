@@ -123,7 +123,7 @@ test-all: build ## check: both tiers: also all simulated stories, real clusters,
 	@$(TEST) first second
 
 .PHONY: lint
-lint: lint-format lint-vet python-lint node-lint java-lint site-lint lint-static ## check: check formatting, and run the linters and type checkers of all languages
+lint: lint-format lint-vet python-lint node-lint java-lint site-lint lint-scripts lint-static ## check: check formatting, and run the linters and type checkers of all languages
 
 .PHONY: generate
 generate: $(GENERATORS) $(PYTHON_GENERATE)/$(MADE) ## check: regenerate the code of every .proto, the Kubernetes manifests and the reference pages

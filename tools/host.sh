@@ -8,6 +8,7 @@
 #   tools/host.sh node        Node.js with npm
 #   tools/host.sh java        a JDK
 #   tools/host.sh maven       Maven
+#   tools/host.sh shellcheck  ShellCheck
 #   tools/host.sh cluster     what a cluster of real processes needs: ip, curl, and
 #                             the right to make network namespaces
 #   tools/host.sh root        root on Debian, to install packages
@@ -63,6 +64,9 @@ for check in "$@"; do
 		;;
 	maven)
 		hash mvn 2>/dev/null || fail "The client for Java is built with Maven. On Debian: apt-get install maven"
+		;;
+	shellcheck)
+		hash shellcheck 2>/dev/null || fail "This needs ShellCheck. On Debian: apt-get install shellcheck"
 		;;
 	cluster)
 		hash curl ip 2>/dev/null || fail "This needs curl and ip. On Debian: apt-get install curl iproute2"

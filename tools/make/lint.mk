@@ -1,4 +1,4 @@
-# The linters for Go, and the checks of modules and structure.
+# The linters for Go and for scripts, and the checks of modules and structure.
 
 # Each nested module is tidy by itself.
 MODULES := . tools deploy/schematest bench/others
@@ -20,6 +20,11 @@ lint-vet:
 .PHONY: lint-static
 lint-static:
 	GOGC=400 $(GO) tool -modfile=tools/go.mod staticcheck -tags adapters,docker,kubernetes,release,schemathesis,site,stepwise ./... # in 0.8 GB, and a fifth faster
+
+.PHONY: lint-scripts
+lint-scripts: node-tools
+	@$(HOST) shellcheck
+	tools/lint_scripts.sh
 
 .PHONY: verify
 verify: lint verify-generated verify-tidy verify-structure ## check: run linters, and check generated code, modules and structure; changes nothing
