@@ -98,7 +98,7 @@ demo: programs ## use: a cluster of seven agents on this host, until Ctrl-C
 trace: ## use: one trace of a contended acquire, on real processes: printed, and as OTLP JSON for Jaeger
 	@$(HOST) go cluster
 	@$(COMPILE) ./cmd/sidecar ./cmd/raftlock
-	RAFTLOCK_TRACE='$(CURDIR)/bin/trace.json' $(GO) test -count=1 -run 'TestTrace$$' -v ./sim/processes
+	RAFTLOCK_TRACE='$(CURDIR)/bin/trace.json' $(GO) test -count=1 -run 'TestTrace$$' -v ./tests/processes
 
 .PHONY: packages
 packages: ## use: build the .deb and .rpm into dist/; needs only Go (ARCHITECTURES='amd64 arm64'; default: this host's)

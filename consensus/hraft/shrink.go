@@ -21,7 +21,7 @@ import (
 // space, and a crash after any of them loses nothing.
 //
 // Tests: TestShrink in package consensus, and TestDisksThatAnOldReleaseHasFilled and
-// TestDisksThatAnOldReleaseLeftWithoutAFreeBlock in package sim/processes.
+// TestDisksThatAnOldReleaseLeftWithoutAFreeBlock in package tests/processes.
 
 const (
 	// shrinkMin is the size of raft.db below which it is left alone.

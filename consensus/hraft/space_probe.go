@@ -17,7 +17,7 @@ import (
 // While the test fails, the server has room for no state (Space.StateMax), and postpones its own
 // snapshots, because a failed one would stop it. Its log needs no new file, so holders can go on.
 //
-// Tests: TestSnapshotWaitsForTheDisk in package consensus, and TestDisksWithoutInodes in sim/processes.
+// Tests: TestSnapshotWaitsForTheDisk in package consensus, and TestDisksWithoutInodes in tests/processes.
 
 // snapshotInodes is what a snapshot needs: a directory with two files.
 const snapshotInodes = 3

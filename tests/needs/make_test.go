@@ -179,7 +179,7 @@ func TestEachTierRunsItsTests(t *testing.T) {
 		"programs=bin seeds=11 test -count=1 ./sim\n",
 		"test -count=1 ./slow/...\n",
 		"test -count=1 ./a ./sim/new ./slower\n",
-		"test -count=1 -run ^TestPlannedRestartsPauseLittle$ ./sim/processes\n",
+		"test -count=1 -run ^TestPlannedRestartsPauseLittle$ ./tests/processes\n",
 	}
 	for _, try := range []struct{ args, want []string }{
 		{[]string{"test"}, first},

@@ -76,7 +76,7 @@ search: programs $(PYTHON_DEV)/$(MADE) ## faults: look for unknown bugs with fre
 	RAFTLOCK_SEED=$$seed $(PYTHON_DEV)/$(PYTEST)/test_chaos.py sdk/python/tests/test_hostile.py sdk/python/tests/test_promise.py::test_the_promise_holds >$(BIN)/search.log 2>&1 & python=$$!; \
 	RAFTLOCK_SEED=$$seed RAFTLOCK_SEARCH=$(SEARCH) RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
 		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)|$(DRAWING)' \
-		./agent/cluster/membership ./agent/cluster/roles ./consensus ./fsm ./lease ./link ./sdk/go ./sim ./sim/processes | grep -Ev '^ *(=== |--- PASS)' || failed=1; \
+		./agent/cluster/membership ./agent/cluster/roles ./consensus ./fsm ./lease ./link ./sdk/go ./sim ./tests/processes | grep -Ev '^ *(=== |--- PASS)' || failed=1; \
 	wait $$python || failed=1; cat $(BIN)/search.log; exit $$failed
 
 # Each commit has seeds of its own, so CI keeps searching, and a second run tries the same faults again.
@@ -85,7 +85,7 @@ COMMIT_SEED = $$((0x$$(git -c safe.directory='*' rev-parse HEAD 2>/dev/null | cu
 .PHONY: search-soon
 search-soon: programs $(PYTHON_DEV)/$(MADE) ## faults: 100 random schedules and 45 s of faults on real processes, with this commit's seeds
 	RAFTLOCK_SEED=$${RAFTLOCK_SEED:-$(COMMIT_SEED)} RAFTLOCK_SCHEDULES=100 RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
-		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)|^TestRandomElections$$' ./consensus ./sim ./sim/processes | grep -Ev '^ *(=== |--- PASS)'
+		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)|^TestRandomElections$$' ./consensus ./sim ./tests/processes | grep -Ev '^ *(=== |--- PASS)'
 
 # sim/promise/README.md.
 DEPTH   ?= 2
@@ -106,7 +106,7 @@ promise-holes: ## faults: check that the search can find each hole that a releas
 FIRE ?= 10m
 .PHONY: fire
 fire: host-fire $(PYTHON_DEV)/$(MADE) ## faults: inject faults into real processes for FIRE (10m), and check the clients' histories
-	RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_KEEP='$(CURDIR)/$(BIN)/fire' RAFTLOCK_FIRE=$(FIRE) RAFTLOCK_SEED=$(SEED) $(GO) test -count=1 -timeout 0 -run 'TestUnderFire$$' -v ./sim/processes
+	RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_KEEP='$(CURDIR)/$(BIN)/fire' RAFTLOCK_FIRE=$(FIRE) RAFTLOCK_SEED=$(SEED) $(GO) test -count=1 -timeout 0 -run 'TestUnderFire$$' -v ./tests/processes
 	rm -rf $(BIN)/fire
 
 .PHONY: host-fire

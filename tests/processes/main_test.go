@@ -134,7 +134,7 @@ func runDir() (dir string, remove func(), err error) {
 }
 
 func complain(err error) int {
-	fmt.Fprintln(os.Stderr, "sim/processes:", err)
+	fmt.Fprintln(os.Stderr, "tests/processes:", err)
 	return 1
 }
 

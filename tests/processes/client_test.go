@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/sim/fire"
+	"github.com/raftlock/raftlock/tests/processes/fire"
 )
 
 // load says what a client under fire does. The client gets it as an argument when it

@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftlock/raftlock/sim/fire"
 	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/processes/fire"
 	"github.com/raftlock/raftlock/tests/released"
 )
 

@@ -1,6 +1,6 @@
 // Package fire checks histories of real processes. A history says which client asked for
 // which lock and when, what it was answered, and what each holder believed meanwhile.
-// Package sim/processes runs the processes and the faults, and writes the history, in
+// Package tests/processes runs the processes and the faults, and writes the history, in
 // true time. The checks are in a package of their own because a test with faults finds
 // only what its checks can see.
 //

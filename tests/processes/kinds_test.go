@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftlock/raftlock/sim/fire"
+	"github.com/raftlock/raftlock/tests/processes/fire"
 )
 
 // plainTurn takes or reads a lock over HTTP. Each time it takes one, it uses another
