@@ -106,8 +106,6 @@ func forgetAll(c *Cluster, _ *Member) {
 	}
 }
 
-func (c *Cluster) anyFollower() *Member { return one(c.W.Rand("follower"), c.votersBut(c.Leader())) }
-
 // allOutages adds the columns between the first and the last, and a long rest before each fault.
 func allOutages() bool { return os.Getenv("RAFTLOCK_OUTAGES") == "all" }
 

@@ -28,12 +28,6 @@ func (m *Member) ready() bool {
 	return m.Host.Up() && a.Sessions().LeaderAnswered() && a.Behind() == 0 && a.Starting() == "" && !draining
 }
 
-func (c *Cluster) waitReady(within time.Duration, members ...*Member) {
-	for _, m := range members {
-		c.Wait(within, m.Host.Name+" that is ready", m.ready)
-	}
-}
-
 // terminate stops an agent as SIGTERM does.
 func (m *Member) terminate() {
 	_ = m.Agent().HandOver(context.Background()) // if it fails, there is an election
@@ -113,19 +107,4 @@ func refresh(t *testing.T, w *World) {
 		c.Fatal("the lock is lost")
 	}
 	t.Logf("%d voters, %d hosts: the longest start took %v", cfg.Voters, len(up), longest)
-}
-
-// spareVoters returns how many more voters may stop before the others are no majority.
-func (c *Cluster) spareVoters() int {
-	voters, up := 0, 0
-	for _, s := range c.newestServers() {
-		if !s.Voter {
-			continue
-		}
-		voters++
-		if slices.ContainsFunc(c.Members(), func(m *Member) bool { return m.Host.Up() && m.has(s.ID) }) {
-			up++
-		}
-	}
-	return up - (voters/2 + 1)
 }

@@ -10,17 +10,10 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/api/health"
-	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // These stories are about the rule for whether a voter counts.
-
-func (c *Cluster) statusAt(m *Member) *api.StatusResponse {
-	s, err := c.service(m).Status(context.Background(), &api.StatusRequest{})
-	c.must("status", err)
-	return s
-}
 
 // busy makes an application at the forwarder write some dozen entries a second, until stop is called.
 func (c *Cluster) busy() (p *pace, stop func()) {

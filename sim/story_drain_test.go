@@ -5,20 +5,7 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/raftlock/raftlock/agent/local/service"
-	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
-
-// drain types "raftlock admin drain" on a host, once.
-func (c *Cluster) drain(m *Member) *api.DrainResponse {
-	admin := service.NewAdmin(service.New(m.Agent(), service.Config{Log: c.logger(m.Host)}))
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	r, err := admin.Drain(ctx, &api.DrainRequest{})
-	c.must("drain "+m.Host.Name, err)
-	return r
-}
 
 // The leader's agent is drained while a process on its host holds a lock. Another agent leads
 // and votes instead, and the process keeps its lock. When it has given the lock up, the agent

@@ -37,16 +37,6 @@ func asShipped(voters int) func(*ClusterConfig) {
 	}
 }
 
-// settledLeader waits until all agents reach the leader, and returns it, its term and the other voters.
-func (c *Cluster) settledLeader() (leader *Member, term uint64, others []*Member) {
-	time.Sleep(2 * time.Second)
-	for _, m := range c.Members() {
-		c.waitReach(m, api.Reason_REASON_OK, 10*time.Second)
-	}
-	leader = c.Leader()
-	return leader, leader.node().Term(), c.votersBut(leader)
-}
-
 // pauseAt returns the longest time without a grant at an agent, during a fault and for six seconds after it.
 func (c *Cluster) pauseAt(m *Member, fault func()) time.Duration {
 	stop, cancel := context.WithCancel(context.Background())
@@ -59,18 +49,6 @@ func (c *Cluster) pauseAt(m *Member, fault func()) time.Duration {
 	fault()
 	time.Sleep(6 * time.Second)
 	return p.pause()
-}
-
-// mustStillLead ends the story if there was an election.
-func (c *Cluster) mustStillLead(leader *Member, term uint64) {
-	if c.Leader() != leader || leader.node().Term() != term {
-		c.Fatal("%s led in term %d, and is now in term %d", leader.Host, term, leader.node().Term())
-	}
-}
-
-// breakLinks breaks the links of some agents, as a restart would.
-func (c *Cluster) breakLinks(of ...*Member) {
-	c.W.Net.Firewall("break links", Wall{Reject: true}, outOf(of...))()
 }
 
 // The leader's host takes no connections, but Raft's own go on, because the leader has made them.

@@ -9,22 +9,6 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// join starts another process, and waits until it has joined the session of the process of.
-// If ttl is not 0, the new process sends heartbeats.
-func (c *Cluster) join(of *RawApp, name string, ttl time.Duration) *RawApp {
-	b := c.StartRaw(of.m, name)
-	b.SendJoin(of)
-	m, err := b.Await(5*time.Second, Attached(0))
-	c.must(name+" joins", err)
-	if m.GetAttached().Reason != api.Reason_REASON_OK {
-		c.Fatal("%s joins: %v", name, m)
-	}
-	if ttl != 0 {
-		b.KeepBeating(ttl / 9)
-	}
-	return b
-}
-
 // The process that opened a session dies, while a process that joined it lives. The
 // heartbeats of that process keep the session alive, also through an election. When the last
 // process dies, the session ends at once.

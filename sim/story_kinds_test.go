@@ -7,23 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/fsm/command"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
-
-// allKinds waits until the cluster knows shared locks, permits and minimum times.
-func (c *Cluster) allKinds() {
-	c.Wait(time.Minute, "newest cluster version", func() bool { return c.version() == command.VersionNewest })
-}
-
-// share acquires a lock together with others.
-func (c *Cluster) share(a *App, name string) *Handle {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	h, err := a.RLock(ctx, name)
-	c.must(a.Name+" shares "+name, err)
-	return h
-}
 
 // A job takes a moment, and its lock has a minimum time. The job's process ends, and two leaders
 // crash. The lock stays taken for the whole time, and not for much longer.

@@ -14,38 +14,11 @@ import (
 
 const linesTTL = 10 * time.Second
 
-// openLines starts an application that speaks JSON lines, with a clock as slow as it may be.
-func (c *Cluster) openLines(m *Member, name string) *lineClient {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	client, err := c.StartApp(m, name).openLines(ctx, linesTTL, 0.99)
-	c.must("open "+name, err)
-	return client
-}
-
-func (c *Cluster) lockByLines(client *lineClient, ask line) *lineLock {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	l, err := client.lock(ctx, ask)
-	c.must(client.String()+" locks "+ask.Name, err)
-	return l
-}
-
 func (c *Cluster) revokeLock(name string) {
 	_, err := c.Leader().Agent().Plain().Propose(context.Background(), &command.Command{Kind: &command.Command_Revoke{Revoke: &command.Revoke{
 		Lock: name, Token: c.token(name), By: "story",
 	}}})
 	c.must("revoke "+name, err)
-}
-
-// at calls do each time that a frame of this kind is sent.
-func (c *Cluster) at(kind string, do func()) {
-	c.W.OnFrame(func(f *Frame) Action {
-		if f.Kind == kind {
-			do()
-		}
-		return Deliver
-	})
 }
 
 func TestStoryLinesSurviveRestart(t *testing.T) {

@@ -7,54 +7,9 @@ import (
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
-
-// linked starts a scripted agent on a host of its own, and links it to the leader.
-func (c *Cluster) linked(name string) *RawAgent {
-	r := c.StartRawAgent(name)
-	c.must("link", r.Link(c.Leader()))
-	return r
-}
-
-// result proposes a command that must be applied, and returns its result.
-func (c *Cluster) result(r *RawAgent, x *command.Command) *command.Result {
-	p, err := r.Do(x)
-	c.must("propose", err)
-	if p.Outcome != linkpb.Proposed_OUTCOME_APPLIED {
-		c.Fatal("%v: %v", x, p.Outcome)
-	}
-	return p.Result
-}
-
-// holding opens a session on a scripted agent and acquires a lock in it.
-func (c *Cluster) holding(r *RawAgent, session byte, ttl time.Duration, lock string) (attachment uint64) {
-	attachment = c.result(r, r.Open(session, 1, ttl)).Attachment
-	if c.result(r, AcquireFor(session, attachment, 2, lock)).GetStandings()[0].State != command.Standing_STATE_HELD {
-		c.Fatal("%s is not free", lock)
-	}
-	return attachment
-}
-
-// attach starts a scripted application and opens its session. The application sends
-// heartbeats from then on.
-func (c *Cluster) attach(m *Member, name string, ttl time.Duration) *RawApp {
-	r := c.StartRaw(m, name)
-	r.SendOpen(1, ttl)
-	_, err := r.Await(5*time.Second, Attached(1))
-	c.must("open", err)
-	r.KeepBeating(ttl / 9)
-	return r
-}
-
-// acquire acquires a free lock with a scripted application.
-func (c *Cluster) acquire(r *RawApp, seq uint64, lock string) {
-	r.SendAcquire(seq, lock)
-	_, err := r.Await(5*time.Second, Stands(seq, api.Standing_STATE_HELD))
-	c.must("acquire "+lock, err)
-}
 
 // An agent or an application sends a list of its holds. An acquire with a later sequence
 // number overtakes the list. The list was made too early to name the new hold, so it must
@@ -180,19 +135,6 @@ func TestStorySlowConfirm(t *testing.T) {
 			c.Fatal("the heartbeat was not answered")
 		}
 	})
-}
-
-// slowConfirms loses the questions with which the leader confirms that it leads, until heal
-// is called.
-func (c *Cluster) slowConfirms() (heal func()) {
-	leader := c.Leader().Host.Name
-	c.W.OnFrame(func(f *Frame) Action {
-		if f.Kind == "ask/term" && f.From == leader {
-			return Cut
-		}
-		return Deliver
-	})
-	return func() { c.W.OnFrame(nil) }
 }
 
 // As soon as the end of a session is proposed, no heartbeat renews the session any more. Its

@@ -9,11 +9,6 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// waitStandbys waits until the cluster has two standbys.
-func (c *Cluster) waitStandbys() {
-	c.Wait(time.Minute, "two standbys", func() bool { _, standbys := c.roles(); return len(standbys) == 2 })
-}
-
 // Agents are drained one after another, so others take their votes. Each time two hosts crash at
 // any moment: the one that leaves, and one that becomes a member. They always come back as what
 // the leader wants them to be, and an application that holds a lock notices nothing.

@@ -10,29 +10,11 @@ import (
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // A caller takes a lock and releases it, and reports whether it was granted before ctx ended.
 type caller func(ctx context.Context, lock string, n int) bool
-
-func (c *Cluster) sessionCallers(m *Member, sessions int) caller {
-	var apps []*App
-	for range sessions {
-		apps = append(apps, c.open(m, fmt.Sprint(m.name, "-", len(c.Apps())), 10*time.Second))
-	}
-	return func(ctx context.Context, lock string, n int) bool {
-		h, err := apps[n%sessions].Lock(ctx, lock)
-		if err != nil && ctx.Err() == nil {
-			c.W.Fail("a call that had time left failed: %v", err)
-		}
-		if err == nil {
-			h.StartUnlock()
-		}
-		return err == nil
-	}
-}
 
 func (c *Cluster) linesCallers(m *Member) caller {
 	client, err := c.StartApp(m, "lines").openLines(context.Background(), 10*time.Second, 1)
@@ -43,18 +25,6 @@ func (c *Cluster) linesCallers(m *Member) caller {
 			l.release(context.Background(), "")
 		}
 		return err == nil
-	}
-}
-
-func (c *Cluster) plainCallers(m *Member) caller {
-	return func(ctx context.Context, lock string, _ int) bool {
-		ask := &command.PlainAcquire{Owner: "o", Lock: lock, TtlNanos: uint64(10 * time.Second), Identity: "u"}
-		r, err := m.local().Plain().Acquire(ctx, ask, nil, 0)
-		if err != nil || r.Code != command.Code_CODE_OK {
-			return false
-		}
-		(&plainHold{c: c, via: m.local().Plain(), owner: "o", lock: lock, token: r.Standings[0].Token}).release(context.Background())
-		return true
 	}
 }
 

@@ -8,27 +8,6 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// plain sends a request without a session through a member's agent, and returns its result.
-func (c *Cluster) plain(m *Member, x *command.Command) *command.Result {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	r, err := m.Agent().Plain().Propose(ctx, x)
-	if err != nil {
-		c.W.Fail("plain request: %v", err)
-		return &command.Result{}
-	}
-	return r.Result
-}
-
-// plainTake acquires x for an owner without a session. With a request id, it waits while
-// another owner holds x.
-func (c *Cluster) plainTake(ctx context.Context, m *Member, owner, request string, ttl time.Duration) (*command.Result, error) {
-	r, err := m.Agent().Plain().Acquire(ctx, &command.PlainAcquire{
-		Owner: owner, Lock: "x", TtlNanos: uint64(ttl), RequestId: request, Identity: "uid:1000",
-	}, nil, 0)
-	return r.Result, err
-}
-
 func plainRenew(owner string, token uint64, ttl time.Duration) *command.Command {
 	return &command.Command{Kind: &command.Command_PlainRenew{PlainRenew: &command.PlainRenew{
 		Owner: owner, Lock: "x", Token: token, TtlNanos: uint64(ttl),

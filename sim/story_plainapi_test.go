@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -20,18 +19,6 @@ func plainFor(owner string, ttl, wait time.Duration) *api.AcquireRequest {
 		q.WaitNanos = proto.Uint64(uint64(wait))
 	}
 	return q
-}
-
-// refusedFor fails the run unless err has the given reason, and the given value of
-// "applied".
-func (c *Cluster) refusedFor(what string, err error, reason, applied string) *errdetails.ErrorInfo {
-	for _, d := range status.Convert(err).Details() {
-		if i, ok := d.(*errdetails.ErrorInfo); ok && i.Reason == reason && i.Metadata["applied"] == applied {
-			return i
-		}
-	}
-	c.Fatal("%s: %v, not %s with applied: %s", what, status.Convert(err).Proto(), reason, applied)
-	return nil
 }
 
 // One owner sends requests without a session through two agents. The test checks what the

@@ -6,18 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/local/service"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
-
-// sharePlain shares the lock x for an owner without a session.
-func (c *Cluster) sharePlain(a *service.API, owner string) *api.PlainLock {
-	r, err := a.Take(context.Background(), &api.TakeRequest{
-		Acquire: plainFor(owner, time.Minute, 0), Terms: &api.Terms{Mode: api.Mode_MODE_SHARED},
-	})
-	c.must(owner+" shares x", err)
-	return r.Lock
-}
 
 // An owner releases a shared lock, and the answer is lost. Before the agent sends the release again,
 // the owner takes the lock again, with the token that all who share it have. The second copy of the

@@ -17,24 +17,6 @@ type pace struct {
 	longest time.Duration
 }
 
-func (c *Cluster) paced(a *App, stop context.Context) *pace {
-	p := &pace{c: c, done: make(chan struct{}), last: c.W.Now()}
-	a.owned.Go(func() {
-		defer close(p.done)
-		for stop.Err() == nil {
-			h, err := a.Lock(context.Background(), "pace-"+a.Name)
-			if err == nil {
-				err = h.Unlock(context.Background())
-			}
-			if err == nil {
-				p.turned()
-			}
-			time.Sleep(20 * time.Millisecond)
-		}
-	})
-	return p
-}
-
 func (p *pace) turned() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

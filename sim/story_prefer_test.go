@@ -26,10 +26,6 @@ func preferring(t *testing.T, f func(c *Cluster, v3 *Member, term uint64), names
 	}, asShipped(3), func(cfg *ClusterConfig) { cfg.PreferLeader = names })
 }
 
-func (c *Cluster) waitLeads(within time.Duration, one ...*Member) {
-	c.Wait(within, "preferred leader", func() bool { return slices.Contains(one, c.Leader()) })
-}
-
 // The preferred voter leads after a minute, and no lock is lost. The status and the command say so
 // beforehand.
 func TestStoryPreferredVoterTakesOver(t *testing.T) {

@@ -22,10 +22,6 @@ func (r *RawApp) reaches() (out []api.Reason) {
 	return out
 }
 
-func (c *Cluster) waitReach(m *Member, want api.Reason, within time.Duration) {
-	c.Wait(within, m.Host.Name+" reaches "+want.String(), func() bool { return m.Agent().Reach() == want })
-}
-
 // The leader dies. Until the next one leads, agents report that there is no leader. They
 // must not report that there is no quorum, because there is one all the time.
 func TestStoryReachThroughAnElection(t *testing.T) {

@@ -15,31 +15,6 @@ import (
 // ttlOfRecovery is long enough for a holder to outlive the loss of its cluster.
 const ttlOfRecovery = 10 * time.Minute
 
-// loseVoters powers off all voters except one, which is not the leader and has everything
-// that was committed. It returns that one when all agents know that there is no leader.
-func (c *Cluster) loseVoters() (left *Member) {
-	left = c.otherThan(c.Leader())
-	c.caughtUp(left)
-	time.Sleep(2 * time.Second) // the last entry is known to be committed everywhere
-	for _, m := range c.votersBut(left) {
-		m.Host.PowerOff()
-	}
-	c.leaderless()
-	return left
-}
-
-// leaderless waits until no agent reaches a leader.
-func (c *Cluster) leaderless() {
-	c.Wait(time.Minute, "agents that have lost their leader", func() bool {
-		for _, m := range c.Members() {
-			if m.Host.Up() && m.Agent().Reach() == api.Reason_REASON_OK {
-				return false
-			}
-		}
-		return true
-	})
-}
-
 // Four of five voters are lost. The last one makes a new cluster, and the forwarders follow.
 // A holder that is still alive keeps its lock, and new tokens are far above the old ones.
 // When the lost voters come back, they wait until they are taken in. Then the cluster grows to
@@ -121,13 +96,6 @@ func TestStoryLostVotersFindOnlyEachOther(t *testing.T) {
 			}
 		}
 	})
-}
-
-// hideFrom lets gossip hide the others from a member.
-func (c *Cluster) hideFrom(m *Member, others ...*Member) {
-	for _, other := range others {
-		c.Pool.Hide(m.Host, other.Host, true)
-	}
 }
 
 // Two voters are left, and cannot reach each other. One of them makes a new cluster. When the

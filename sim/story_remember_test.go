@@ -8,22 +8,12 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
-	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
 // loseJoinTargets makes --join useless, and gives the agents time to remember each other.
 func (c *Cluster) loseJoinTargets() {
 	c.Pool.LoseJoinTargets()
 	time.Sleep(3 * time.Second)
-}
-
-// served waits until these agents reach a leader of the cluster.
-func (c *Cluster) served(clusterID string, members ...*Member) {
-	for _, m := range members {
-		c.Wait(time.Minute, m.Host.Name+" that reaches a leader of "+clusterID, func() bool {
-			return m.Agent().ClusterID() == clusterID && m.Agent().Reach() == api.Reason_REASON_OK
-		})
-	}
 }
 
 // The hosts in --join are gone, and then all power fails. Forwarders find the leader only by

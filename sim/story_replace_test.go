@@ -26,53 +26,6 @@ func replacing(cfg *ClusterConfig) {
 	cfg.Voters, cfg.Forwarders, cfg.Candidates, cfg.ReplaceAfter = 3, 1, 3, replaceAfter
 }
 
-// roles returns the names of the hosts that vote and of those that are standbys, as far as
-// the leader knows. A server that no host has any more is "?".
-func (c *Cluster) roles() (voters, standbys map[string]bool) {
-	voters, standbys = make(map[string]bool), make(map[string]bool)
-	l := c.Leader()
-	if l == nil {
-		return voters, standbys
-	}
-	for _, s := range l.Agent().Raft().Servers() {
-		name := "?"
-		for _, m := range c.Members() {
-			if m.Agent().ServerID() == string(s.ID) {
-				name = m.Host.Name
-			}
-		}
-		if s.Voter {
-			voters[name] = true
-		} else {
-			standbys[name] = true
-		}
-	}
-	return voters, standbys
-}
-
-// waitVoters waits until the cluster has so many voters, and all of them are up and have
-// caught up.
-func (c *Cluster) waitVoters(n int, within time.Duration) {
-	c.Wait(within, fmt.Sprintf("%d voters that have caught up", n), func() bool {
-		voters, _ := c.roles()
-		ready := 0
-		for _, m := range c.Members() {
-			if voters[m.Host.Name] && m.Host.Up() && m.node() != nil && m.node().AppliedIndex() >= c.Leader().node().CommitIndex() {
-				ready++
-			}
-		}
-		return len(voters) == n && ready == n
-	})
-}
-
-// caughtUp waits until a member's server has applied what the leader has.
-func (c *Cluster) caughtUp(m *Member) {
-	c.Wait(time.Minute, m.Host.Name+" that has caught up", func() bool {
-		n, l := m.node(), c.Leader()
-		return n != nil && l != nil && n.AppliedIndex() >= l.node().CommitIndex()
-	})
-}
-
 // An administrator does not want a host to vote any more. When its agent has been started with the
 // new settings, another one votes instead.
 func TestStoryVoterBecomesForwarder(t *testing.T) {
@@ -98,10 +51,6 @@ type contended struct {
 	c    *Cluster
 	held *Handle
 	next <-chan *Handle
-}
-
-func (c *Cluster) contend(holder, waiter *Member) contended {
-	return c.contendFor(ttlOfMembers, holder, waiter)
 }
 
 func (c *Cluster) contendFor(ttl time.Duration, holder, waiter *Member) contended {
@@ -329,11 +278,6 @@ func TestStoryCutOffLeaderChangesNothing(t *testing.T) {
 		heal()
 		c.waitVoters(3, 2*replaceAfter)
 	}, replacing)
-}
-
-func (c *Cluster) isVoter(m *Member) bool {
-	voters, _ := c.roles()
-	return voters[m.Host.Name]
 }
 
 // An agent is drained: another one takes its vote, and its Raft server stops. Its applications

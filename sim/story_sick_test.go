@@ -5,56 +5,15 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/local/service"
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
 // These stories have hosts that answer, but are slow or short of disk space.
-
-// service returns the services of an agent, as far as status and administration need them.
-func (c *Cluster) service(m *Member) *service.API {
-	seen := func() (all []service.Seen) {
-		for _, m := range c.Members() {
-			if a := m.Agent(); a != nil {
-				all = append(all, service.Seen{Name: a.Name(), ServerID: a.ServerID(), ClusterID: a.ClusterID(), Alive: m.Host.Up()})
-			}
-		}
-		return all
-	}
-	return service.New(m.Agent(), service.Config{Seen: seen, Log: c.logger(m.Host)})
-}
-
-// statusSays ends the story unless the status at a forwarder has this verdict and this text.
-func (c *Cluster) statusSays(want health.Condition, text string) {
-	s, err := c.service(c.Forwarders[0]).Status(context.Background(), &api.StatusRequest{})
-	c.must("status", err)
-	if got := health.Of(s); got.Worst() != want || !strings.Contains(strings.Join(s.Outlook, "\n"), text) {
-		c.Fatal("the status is %q with the outlook %q, want %q and %q", got, s.Outlook, want, text)
-	}
-}
-
-func (c *Cluster) transferLeader(at *Member, name string) (*api.TransferLeaderResponse, error) {
-	admin := service.NewAdmin(c.service(at))
-	return admin.TransferLeader(context.Background(), &api.TransferLeaderRequest{Name: name})
-}
-
-// cutAll loses the messages of one kind to a member, or to all if it is nil.
-func (c *Cluster) cutAll(kind string, to *Member) (heal func()) {
-	var healed atomic.Bool
-	c.W.OnFrame(func(f *Frame) Action {
-		if f.Kind == kind && (to == nil || f.To == to.Host.Name) && !healed.Load() {
-			return Cut
-		}
-		return Deliver
-	})
-	return func() { healed.Store(true) }
-}
 
 var slownesses = []struct {
 	name, says string
@@ -221,20 +180,6 @@ func TestStoryTransferToAHungVoterTwice(t *testing.T) {
 
 // roomFor makes a disk so small that it has room for a state of about this size.
 func roomFor(m *Member, bytes int64) { m.Host.Disk.SetFree(4<<20 + bytes) }
-
-// fill takes plain locks with large metadata until one is refused, and returns them with the refusal.
-func (c *Cluster) fill(most int) (held []*api.PlainLock, err error) {
-	for i := range most {
-		r, err := c.plainAPI(c.Forwarders[0]).Acquire(context.Background(), &api.AcquireRequest{
-			Lock: fmt.Sprint("big", i), Owner: "o", TtlNanos: new(uint64(time.Hour)), Metadata: map[string]string{"k": strings.Repeat("v", 4000)},
-		})
-		if err != nil {
-			return held, err
-		}
-		held = append(held, r.Lock)
-	}
-	return held, nil
-}
 
 // The state outgrows the disks of a majority. What adds to it is refused before the log, holders
 // are served, and service returns with the first releases.
