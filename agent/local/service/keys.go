@@ -49,12 +49,23 @@ func addKeys(to *api.StatusResponse, s Security, seen []Seen) {
 		}
 		to.Outlook = append(to.Outlook, step)
 	}
-	to.Outlook = slices.Concat(to.Outlook, nextKeySteps(s, seen))
+	to.Outlook = slices.Concat(to.Outlook, nextKeySteps(s, withUnseen(seen, to.Nodes), to.HasQuorum))
+}
+
+// withUnseen adds the members that gossip does not know, such as those that stopped before this agent started.
+func withUnseen(seen []Seen, nodes []*api.Node) []Seen {
+	all := slices.Clone(seen)
+	for _, n := range nodes {
+		if !n.Alive && !slices.ContainsFunc(all, func(a Seen) bool { return a.Name == n.Name }) {
+			all = append(all, Seen{Name: n.Name})
+		}
+	}
+	return all
 }
 
 // nextKeySteps says what an operator can do next to replace a key, to turn off plaintext, or to
 // renew a certificate. Each element is a sentence.
-func nextKeySteps(s Security, seen []Seen) (steps []string) {
+func nextKeySteps(s Security, seen []Seen, hasQuorum bool) (steps []string) {
 	if s.Renew {
 		steps = append(steps, fmt.Sprintf("this agent's certificate expires at %s: renew it", s.Expires.UTC().Format(time.DateTime+" MST")))
 	}
@@ -69,6 +80,9 @@ func nextKeySteps(s Security, seen []Seen) (steps []string) {
 			step += ", and start the agent with --key-file" // the agent has no key file yet
 		}
 		return append(steps, step)
+	}
+	if !hasQuorum { // the rest of the cluster may be running without the newest key
+		return steps
 	}
 	// Warn about unreachable agents without the newest key: they would return with the old key
 	// file.

@@ -41,7 +41,7 @@ func TestKeys(t *testing.T) {
 		{"a host is away", Security{Keys: []string{old, fresh}}, "a old new; b old new; c- old", []string{old, fresh + " c"},
 			[]string{"all 2 agents have " + fresh + ": the line of " + old + " can be taken out; first copy the key file to c, which does not answer"}},
 		{"lines in different orders", Security{Keys: []string{old, fresh}}, "a old new; b new old", []string{old, fresh},
-			[]string{"can be taken out"}},
+			[]string{"all 2 agents have " + old + ": the line of " + fresh + " can be taken out"}},
 		{"a certificate that must be renewed", Security{Keys: []string{old}, Expires: expires, Renew: true}, "a old", []string{old},
 			[]string{"this agent's certificate expires at 2027-01-15 08:00:00 UTC: renew it"}},
 		{"a voter with another key", Security{Keys: []string{old}, ForeignTargets: []string{"10.0.0.2:7946: the peer does not accept key " + old}}, "a old; b- old", []string{old},
@@ -58,7 +58,7 @@ func TestKeys(t *testing.T) {
 				name, away := strings.CutSuffix(words[0], "-")
 				seen = append(seen, Seen{Name: name, Alive: !away, Keys: words[1:]})
 			}
-			out := &api.StatusResponse{ClusterId: "c", Outlook: []string{"n4 takes its place"}}
+			out := &api.StatusResponse{ClusterId: "c", HasQuorum: true, Outlook: []string{"n4 takes its place"}}
 			addKeys(out, c.s, seen)
 			var keys []string
 			for _, k := range out.Keys {
@@ -67,9 +67,29 @@ func TestKeys(t *testing.T) {
 			if !slices.Equal(keys, c.keys) || out.Plaintext != c.s.Plaintext || (out.CertificateExpiresUnixNanos != 0) != (c.s.Expires == expires) {
 				t.Errorf("%q, %v", keys, out)
 			}
-			if steps := out.Outlook[1:]; !slices.EqualFunc(steps, c.steps, strings.HasSuffix) {
+			if steps := out.Outlook[1:]; !slices.Equal(steps, c.steps) {
 				t.Errorf("%q, want %q", steps, c.steps)
 			}
 		})
+	}
+}
+
+// After a restart, gossip knows nothing of the agents that do not answer. They may have only the old key.
+func TestKeyAdviceAfterARestart(t *testing.T) {
+	s := Security{Keys: []string{"old", "new"}, Plaintext: true}
+	seen := []Seen{{Name: "a", Alive: true, Keys: s.Keys}, {Name: "b", Alive: true, Keys: s.Keys}}
+	members := []*api.Node{{Name: "a"}, {Name: "b"}, {Name: "c"}}
+
+	cutOff := &api.StatusResponse{Nodes: members}
+	addKeys(cutOff, s, seen[:1])
+	if len(cutOff.Outlook) > 0 {
+		t.Errorf("without a quorum: got %q, want no advice", cutOff.Outlook)
+	}
+
+	degraded := &api.StatusResponse{Nodes: members, HasQuorum: true}
+	addKeys(degraded, s, seen)
+	const first = "; first copy the key file to c, which does not answer"
+	if want := []string{"--require-key" + first, "can be taken out" + first}; !slices.EqualFunc(degraded.Outlook, want, strings.HasSuffix) {
+		t.Errorf("with a missing voter: got %q, want the endings %q", degraded.Outlook, want)
 	}
 }
