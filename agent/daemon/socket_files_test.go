@@ -49,3 +49,22 @@ func TestADeletedSocketFileGetsOneWarning(t *testing.T) {
 		})
 	}
 }
+
+func TestARunningAgentWatchesBothSocketFiles(t *testing.T) {
+	o, ctx, log := alone(t), within(t), make(told, 1000)
+	o.Log = slog.New(slog.NewTextHandler(log, nil))
+	defer start(t, o)()
+	paths := []string{o.Socket, o.AdminSocket}
+	for _, path := range paths {
+		if err := os.Remove(path); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const warning = "the socket file was deleted"
+	got := log.until(t, ctx, warning) + log.until(t, ctx, warning)
+	for _, path := range paths {
+		if !strings.Contains(got, path) {
+			t.Errorf("no warning names %s: %s", path, got)
+		}
+	}
+}
