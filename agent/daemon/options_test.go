@@ -37,7 +37,7 @@ func TestOptionsTellAllThatIsWrong(t *testing.T) {
 		{"everything at once", func(o *Options) {
 			o.Name, o.DataDir, o.Expect, o.Role, o.SnapshotInterval = "a/b", "", 4, "voter", 0
 		}, []string{"--name", "--data-dir", "--expect 4", "--role", "--snapshot-interval"}},
-		{"beyond loopback in plain text", func(o *Options) { o.Bind = "10.0.0.1" }, []string{"key new > cluster.key", "--key-file", "--insecure-plaintext"}},
+		{"beyond loopback in plain text", func(o *Options) { o.Bind = "10.0.0.1" }, []string{"noclobber; raftlock-sidecar key new > cluster.key", "--key-file", "--insecure-plaintext"}},
 		{"beyond loopback with a key", func(o *Options) { o.Bind, o.KeyFile = "10.0.0.1", key }, nil},
 		{"from plaintext to a key", func(o *Options) { o.Bind, o.KeyFile, o.InsecurePlaintext, o.RequireKey = "10.0.0.1", key, true, true }, nil},
 		{"a key that is not there", func(o *Options) { o.KeyFile = key + "x" }, []string{"--key-file"}},

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -54,5 +55,24 @@ func TestKeyNewMakesAKeyFile(t *testing.T) {
 	}
 	if status := show(); status != exitFailed || !strings.Contains(errs.String(), "line 3 has 9 characters") || out.Len() > 0 {
 		t.Errorf("key show of a damaged file: exit status %d, %q, %q", status, out.String(), errs.String())
+	}
+}
+
+func TestKeyNewExamplesKeepAnExistingKey(t *testing.T) {
+	cmd, _, err := newKey().Find([]string{"new"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	for _, key := range []string{"first", "second"} {
+		sh := exec.CommandContext(t.Context(), "sh", "-c", strings.ReplaceAll(cmd.Example, "raftlock-sidecar key new", "echo "+key))
+		sh.Dir = dir
+		if out, err := sh.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	const want = "first\nfirst\nsecond\n" // the second run only appends
+	if got, err := os.ReadFile(filepath.Join(dir, "cluster.key")); string(got) != want {
+		t.Errorf("the file has %q, want %q: %v", got, want, err)
 	}
 }
