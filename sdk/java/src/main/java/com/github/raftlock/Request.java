@@ -38,6 +38,7 @@ final class Request {
   volatile long frozen = Long.MAX_VALUE; // no renewal counts beyond this time (duty 5)
   long minimumEnd; // 0 without a minimum time
   boolean unlocked;
+  long awaitReleaseUntil; // 0 until the application has released it
   boolean reachedLimit; // it was lost because holdAtMost had passed
   Map<String, String> releaseTrace = Map.of();
   Change change; // the wanted minimum time, until the agent has answered

@@ -92,7 +92,7 @@ final class Session {
   private long lastUse;
   private long hangUpAt; // 0 until close is sent
   private long retryCloseUntil; // the end of the lease when the client was closed
-  private boolean heldAtClose; // the application had not released all its locks
+  private long awaitAgentUntil; // 0 if close has no lock to wait for
   private boolean warnedOfClose;
   private boolean dialFailed; // trouble has the error of the last attempt to connect
   private boolean opened; // the session was welcomed
@@ -165,6 +165,7 @@ final class Session {
   boolean release(Request hold) {
     if (checkHold(hold)) {
       hold.end("RELEASED", "it was closed");
+      hold.awaitReleaseUntil = clock.millis() + PATIENCE_MS;
     }
     unlock(hold);
     return hold.endReason.equals("RELEASED");
@@ -211,7 +212,12 @@ final class Session {
           long now = clock.millis();
           locks.values().forEach(hold -> expire(hold, now)); // those were lost before the close
           if (!closed) {
-            heldAtClose = locks.values().stream().anyMatch(lock -> !lock.unlocked);
+            for (Request lock : locks.values()) {
+              long end = lock.unlocked ? lock.awaitReleaseUntil : now + PATIENCE_MS;
+              if (end > now) {
+                awaitAgentUntil = Math.max(awaitAgentUntil, end);
+              }
+            }
             retryCloseUntil = until;
             nextConnect = now;
           }
@@ -224,7 +230,7 @@ final class Session {
 
   /**
    * Closes the session, and waits up to 5 s for the cluster to confirm that. It waits for a missing
-   * agent only if a lock was still held: a lock's own close has waited already.
+   * agent only if a lock was still held, or for what is left of the 5 s of a lock's own close.
    */
   void closeAndWait() throws InterruptedException {
     Thread talking = close();
@@ -233,14 +239,15 @@ final class Session {
     }
     closeMayReturn.await(PATIENCE_MS, TimeUnit.MILLISECONDS);
     closeMayReturn.countDown(); // a second close does not wait again
-    Monitor.run(this, this::warnIfCloseIsUnconfirmed);
+    Monitor.run(this, this::stopWaitingForClose);
     if (Monitor.call(this, () -> thread == null)) {
       talking.join(); // it has only to return
     }
   }
 
-  private void warnIfCloseIsUnconfirmed() {
-    if (heldAtClose && !locks.isEmpty() && !warnedOfClose) {
+  private void stopWaitingForClose() {
+    locks.values().forEach(lock -> lock.gone.countDown()); // their own close waits no longer either
+    if (awaitAgentUntil != 0 && !locks.isEmpty() && !warnedOfClose) {
       warnedOfClose = true;
       Warnings.add(
           "close() is not confirmed yet, so the locks may stay taken until their TTL ends: "
@@ -357,7 +364,7 @@ final class Session {
     if (hangUpAt != 0 && now >= hangUpAt && !retrying) {
       hangUp(NO_ANSWER);
     }
-    if (closed && connection == null && !(retrying && heldAtClose)) {
+    if (closed && connection == null && !(retrying && now < awaitAgentUntil)) {
       closeMayReturn.countDown();
     }
     if (ending && connection == null && !retrying) {

@@ -28,6 +28,8 @@ import java.util.List;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.LockSupport;
 import net.javacrumbs.shedlock.core.LockConfiguration;
@@ -268,6 +270,33 @@ class SessionTest {
     Thread talking = client.session.close();
     pass(HOUR.toMillis());
     talking.join();
+  }
+
+  @Test
+  void closeWaitsForTheRestOfAnInterruptedRelease() throws Exception {
+    final Lock lock = hold(2, new LockOptions());
+    stopAgent();
+    Thread.currentThread().interrupt();
+    lock.close();
+    assertTrue(Thread.interrupted());
+    client.session.close();
+    Future<?> closing = threads.submit(client::close);
+    assertThrows(TimeoutException.class, () -> closing.get(200, TimeUnit.MILLISECONDS));
+    pass(Session.PATIENCE_MS);
+    closing.get();
+    log.await("close() is not confirmed yet");
+  }
+
+  @Test
+  void lockOfClosedClientDoesNotWaitAgain() throws Exception {
+    final Lock lock = hold(2, new LockOptions());
+    stopAgent();
+    Thread.currentThread().interrupt();
+    lock.close();
+    assertTrue(Thread.interrupted());
+    pass(Session.PATIENCE_MS);
+    assertTimeout(Duration.ofMillis(Session.PATIENCE_MS - 1), client::close);
+    assertTimeout(Duration.ofMillis(Session.PATIENCE_MS - 1), lock::close);
   }
 
   @Test
