@@ -267,6 +267,20 @@ def test_a_release_that_fails_can_be_repeated(client, monkeypatch):
     assert not lock.locked()
 
 
+@pytest.mark.parametrize("outage", [raftlock.WaitTimeout, raftlock.NoLeaderError, raftlock.NoQuorumError])
+def test_an_expired_lock_is_not_owned_in_an_outage(client, monkeypatch, outage):
+    def fail(*args, **more):
+        raise outage
+
+    with Lock(client, "redis/outage", timeout=60) as lock, monkeypatch.context() as patched:
+        patched.setattr(client, "check_token", fail)
+        with pytest.raises(outage):
+            lock.owned()  # only the cluster knows
+        later = _redis_base.boottime() + 60 * SECOND
+        patched.setattr(_redis_base, "boottime", lambda: later)
+        assert not lock.owned()
+
+
 def test_a_release_whose_answer_is_lost(client, monkeypatch):
     """The client sends it again, and hears that nobody holds the lock. But it was released, and not lost."""
     call_once, broken = _calls.call_once, []

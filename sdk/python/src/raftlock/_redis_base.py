@@ -23,6 +23,7 @@ from raftlock._errors import (
     InvalidError,
     LostError,
     NoLeaderError,
+    NoQuorumError,
     NotHeldError,
     NotOwnerError,
     RaftLockError,
@@ -30,6 +31,7 @@ from raftlock._errors import (
     RevokedError,
     SessionEndedError,
     StaleTokenError,
+    WaitTimeout,
 )
 from raftlock._lock import Lock as Handle
 from raftlock._log import log
@@ -352,8 +354,13 @@ class BaseLock(Generic[C]):
 
     def _report_owned(self, hold: Hold | None, own: list[Hold]) -> bool:
         """Answer a call of owned. If the answer is False, release the lost handles among `own`."""
-        if self._owned(hold):
-            return True
+        try:
+            if self._owned(hold):
+                return True
+        except (NoLeaderError, NoQuorumError, WaitTimeout):
+            if hold is None or isinstance(hold.grant, Handle) or _left(hold.grant):
+                raise
+            # The lock's timeout has passed, so the cluster's answer would not matter.
         for each in own:
             if isinstance(each.grant, Handle):
                 each.grant._release_if_lost()

@@ -35,7 +35,7 @@ What is different:
 - A nested with block that could only wait forever raises LockError.
 - A name in bytes is read as UTF-8. Bytes that are not printable become escapes, such as \\xff.
 - If the agent or the cluster does not answer, methods raise a RaftLockError, such as WaitTimeout.
-  redis-py raises its ConnectionError.
+  redis-py raises its ConnectionError. But owned() returns False if the lock's timeout has passed by then.
 """
 
 from __future__ import annotations
