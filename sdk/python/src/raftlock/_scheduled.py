@@ -84,8 +84,8 @@ def scheduled(
 
     at_least: in seconds, or a timedelta; a year at most. The lock stays taken for this long after the
     job has begun, even if the job takes only a second. Make it half the shortest time between two runs,
-    up to ten minutes. It must be longer than timeout plus the hosts' clock skew, or a host that is late
-    repeats the job. So lower timeout for a frequent job.
+    but at most ten minutes. It must be longer than timeout plus the hosts' clock skew, or a host that is
+    late repeats the job. So lower timeout for a frequent job.
 
     at_most: the job's maximum time, after which it loses the lock, so that a job that hangs does not block
     all later runs. current_lock().extend gives it more time. The lock's TTL is a quarter longer than at_most
