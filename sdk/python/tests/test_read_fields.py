@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from google.protobuf import json_format
+from google.protobuf.descriptor import FieldDescriptor
 
 from raftlock import _reads, _watch
 from raftlock._proto import read_pb2
@@ -57,7 +58,9 @@ def samples(field: Any) -> list[Any]:
         if is_map(field):
             return [{}, {samples(parts[0])[1]: samples(parts[1])[1]}]
         return [{}, *(setting(part, samples(part)[-1]) for part in parts)]
-    return {field.CPPTYPE_BOOL: [False, True], field.CPPTYPE_STRING: ["", "text"]}.get(field.cpp_type, [0, 7])
+    if field.cpp_type == FieldDescriptor.CPPTYPE_BOOL:
+        return [False, True]
+    return ["", "text"] if field.cpp_type == FieldDescriptor.CPPTYPE_STRING else [0, 7]
 
 
 def is_map(field: Any) -> bool:
@@ -66,7 +69,10 @@ def is_map(field: Any) -> bool:
 
 def setting(field: Any, value: Any) -> dict[str, Any]:
     """Return a message, as JSON, in which the field has this value."""
-    repeated = field.is_repeated if hasattr(field, "is_repeated") else field.label == field.LABEL_REPEATED
+    if hasattr(field, "is_repeated"):
+        repeated = field.is_repeated
+    else:  # an old protobuf
+        repeated = field.label == FieldDescriptor.LABEL_REPEATED
     value = [value] if repeated and not is_map(field) else value
     return {**NEEDED.get(field.containing_type.name, {}), field.name: value}
 
