@@ -33,7 +33,7 @@ func followGuide(p *project) {
 		p.fails(command, strings.TrimRight(output, ".\n"))
 	}
 	p.succeeds(blocks(p.t, reference, "Write without a lock", 1)[0])
-	p.writesUntilStale(p.pg, steps[1], "2", "stale token")
+	p.writesUntilStale(p.pg, steps[1], "1", "stale token")
 
 	c := p.pg.connect(p.t)
 	c.run("CREATE TABLE orders (id int);")
