@@ -39,6 +39,9 @@ ifneq ($(shell git status --porcelain Makefile >/dev/null 2>&1 && echo yes),yes)
 export GOFLAGS := $(GOFLAGS) -buildvcs=false
 endif
 
+# Every target runs the slow tests of the packages that it names (tests/needs). Only the first tier turns this off.
+export RAFTLOCK_SLOW := 1
+
 # Timeout for one package's tests. The simulation gets only the CPU time that the others leave.
 TEST_TIMEOUT ?= 55m
 
@@ -109,7 +112,7 @@ packages: ## use: build the .deb and .rpm into dist/; needs only Go (ARCHITECTUR
 .PHONY: python-venv
 python-venv: $(PYTHON_DEV)/$(MADE) ## use: make .bin/python, a virtual environment with the Python SDK in it
 
-# What test and test-all leave out: "first" for that tier, or directories as tests/tiers.txt has them.
+# What test and test-all leave out: "first" for that tier, or directories, such as sim/replay or deploy/...
 WITHOUT ?=
 
 TEST = GO='$(GO)' MAKE='$(MAKE)' AT_ONCE=$(AT_ONCE) TEST_TIMEOUT=$(TEST_TIMEOUT) SEARCHES='$(SEARCHES)' WITHOUT='$(WITHOUT)' tools/test.sh

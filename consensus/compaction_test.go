@@ -15,6 +15,7 @@ import (
 	"github.com/raftlock/raftlock/consensus/hraft/rafttest"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 const (
@@ -221,6 +222,7 @@ func TestVerySlowSnapshotStopsNobody(t *testing.T) {
 
 // A log that an older release let grow is made small before the start, and the state stays the same.
 func TestShrink(t *testing.T) {
+	needs.Slow(t)
 	bubble(t, func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "raft")
 		var stores *hraft.Stores

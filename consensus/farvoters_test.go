@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftlock/raftlock/consensus/hraft/rafttest"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // continents is the longest round trip that is supported.
@@ -18,6 +19,7 @@ const movedWithin = (tripsKept/2 + 2) * nearEvery
 
 // The leader and a near voter commit at least 2,000 entries a second. The far one is never a second behind.
 func TestFarVoterKeepsUp(t *testing.T) {
+	needs.Slow(t)
 	const perSecond, seconds = 2000, 4
 	fly(t, 200*time.Microsecond, func(t *testing.T, x *flying) {
 		far := x.followers(x.m)[0]
@@ -43,6 +45,7 @@ func TestFarVoterKeepsUp(t *testing.T) {
 }
 
 func TestTransferToAFarVoterThatHasLagged(t *testing.T) {
+	needs.Slow(t)
 	for _, trip := range []time.Duration{2 * farFrom, continents} {
 		for range 5 {
 			fly(t, trip, func(t *testing.T, x *flying) {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // hasMember reports whether a server is in the configuration.
@@ -74,6 +76,7 @@ func TestChangeOfAnOlderList(t *testing.T) {
 // A voter is gone for an hour. A leader that was elected just now counts from its own
 // beginning, because it does not know whether the voter was there a moment ago.
 func TestSilenceCountsFromThisLeadership(t *testing.T) {
+	needs.Slow(t)
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0, nil)
 		defer c.close()
@@ -102,6 +105,7 @@ func TestSilenceCountsFromThisLeadership(t *testing.T) {
 
 // A server is removed and added again an hour later. Its silence counts from then on.
 func TestSilenceOfANewMember(t *testing.T) {
+	needs.Slow(t)
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1, nil)
 		defer c.close()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 func TestGroupCommit(t *testing.T) {
@@ -153,6 +154,7 @@ func TestAdmitAnswersWithoutEntry(t *testing.T) {
 // cut off, restarted, or made to transfer their leadership. At the end the test compares
 // the answers with the log.
 func TestEveryProposalIsAnsweredOnce(t *testing.T) {
+	needs.Slow(t)
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 5, 0, nil)
 		defer c.close()

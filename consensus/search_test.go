@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // TestRandomElections changes members at random, among cuts and restarts. Then a bare majority of the
@@ -18,6 +20,7 @@ import (
 // It runs a few fixed seeds or, if RAFTLOCK_SEED is set, RAFTLOCK_SCHEDULES seeds from that one on. A seed
 // does not fix the library's election timeouts, so a failure may take several runs to repeat.
 func TestRandomElections(t *testing.T) {
+	needs.Slow(t)
 	for _, seed := range electionSeeds(t) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // TestStoppedInARound: the process is stopped in the middle of a round, for longer than a
@@ -14,6 +16,7 @@ import (
 // the only voter, so no other server could take over. It must go on. Only a real SIGSTOP
 // stops everything at once, so this test runs in real time.
 func TestStoppedInARound(t *testing.T) {
+	needs.Slow(t)
 	c := newCluster(t, 1, 0, func(cfg *Config) {
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = 100*time.Millisecond, 100*time.Millisecond, 100*time.Millisecond
 		cfg.ApplyTimeout = 2 * time.Second

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // bound is longer than any example takes. An example that hangs is ended after this time.
@@ -21,6 +22,7 @@ const bound = 3 * time.Minute
 var bin string
 
 func TestMain(m *testing.M) {
+	needs.SlowPackage(m)
 	os.Exit(devagent.Main(m, "..", &bin, "./examples/leader-election", "./examples/fencing"))
 }
 

@@ -19,6 +19,7 @@ import (
 // TestModel verifies after every command that the state machine and the model did the
 // same.
 func TestModel(t *testing.T) {
+	needs.SeedRapid()
 	rapid.Check(t, func(t *rapid.T) {
 		p := newPairing(t)
 		d := func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "d") }

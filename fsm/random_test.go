@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // draw returns a random number below n. All random choices here are made with a draw.
@@ -282,6 +283,7 @@ var million = flag.Bool("million", false, "TestReplicas: a million commands inst
 // restored from snapshots from time to time. Their hashes must be equal at every index,
 // and their final snapshots must be equal byte for byte.
 func TestReplicas(t *testing.T) {
+	needs.Slow(t)
 	commands := 100_000
 	if *million {
 		commands = 1_000_000

@@ -17,6 +17,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // testGuard is a Guard without cryptography. A connection begins with the ids of the
@@ -209,6 +211,7 @@ func TestOnlyAgentsWithACommonKeyMeet(t *testing.T) {
 // While the cluster moves from plaintext to keys, some agents have no key yet. All agents
 // reach each other with packets and with connections.
 func TestMoveFromPlaintextToKeys(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	var log journal
 	old := testConfig("a", newIP())

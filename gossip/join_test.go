@@ -17,6 +17,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // A story tests one joiner on virtual time.
@@ -383,6 +385,7 @@ func (c *cuttable) DialAddressTimeout(a memberlist.Address, timeout time.Duratio
 // targets, or, if no target is alive, by Serf itself. Serf dials nodes that have
 // failed, and to do so it splits their names.
 func TestHealedPartition(t *testing.T) {
+	needs.Slow(t)
 	for name, withSeed := range map[string]bool{"by the seed": true, "by Serf": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

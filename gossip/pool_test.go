@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/serf/serf"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 func TestFiveFindEachOtherByOneSeed(t *testing.T) {
@@ -134,6 +136,7 @@ func TestFailedIsKeptAndLeftIsGone(t *testing.T) {
 // After an outage every agent except the seed has a new port, and no agent remembers
 // anything.
 func TestEverybodyRestartsAtNewPorts(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	seed := testConfig("a", newIP())
 	seed.Port = defaultPort

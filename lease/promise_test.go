@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // world checks the promise of design section 1.3 for sessions: in true time, the holder deadline
@@ -229,7 +231,7 @@ func (w *world) breakLink() {
 func TestPromiseUnderClockRates(t *testing.T) {
 	rates := []float64{0.99, 1.00, 1.01}
 	confirmed, worlds := 0, 400
-	if testing.Short() {
+	if needs.Short() {
 		worlds = 60
 	}
 	for _, leader := range rates {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // op is one call, made on the table and on the model.
@@ -89,6 +91,7 @@ var kinds = []string{"open", "open", "confirm", "confirm", "confirm", "beat", "b
 func name(i int) ID { return ID{byte(i), byte(i >> 8), byte(i >> 16), byte(i >> 24)} }
 
 func TestAgreesWithModel(t *testing.T) {
+	needs.SeedRapid()
 	rapid.Check(t, func(t *rapid.T) {
 		p, ids, agents := newPair(), rapid.IntRange(1, 12).Draw(t, "ids"), rapid.IntRange(1, 3).Draw(t, "agents")
 		for range rapid.IntRange(1, 120).Draw(t, "ops") {
@@ -165,7 +168,7 @@ func TestAgreesWithModelExhaustive(t *testing.T) {
 		{Kind: "shift", TTL: 800 * time.Millisecond},
 	}
 	length := 5
-	if testing.Short() {
+	if needs.Short() {
 		length = 4
 	}
 	for n := 1; n <= length; n++ {

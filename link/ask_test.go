@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 func hang(ctx context.Context, _ *linkpb.Question) (*linkpb.Answer, error) {
@@ -73,6 +74,7 @@ func TestAsk(t *testing.T) {
 // TestAskAgain: an address cannot be reached for an hour, and is asked all the time. When
 // it is back, it must answer within half a second.
 func TestAskAgain(t *testing.T) {
+	needs.Slow(t)
 	bubble(t, func(t *testing.T, n *testNet, c *Client) {
 		stop := n.serving(t, "a", &handler{})
 		if _, err := c.Ask(t.Context(), "a", question()); err != nil {

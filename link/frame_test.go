@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 func propose(c *command.Command) *Up {
@@ -86,6 +87,7 @@ func TestVersion(t *testing.T) {
 }
 
 func TestSplit(t *testing.T) {
+	needs.SeedRapid()
 	rapid.Check(t, func(t *rapid.T) {
 		var frames []*Up
 		for range rapid.IntRange(0, 12).Draw(t, "groups") {

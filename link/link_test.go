@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -186,6 +187,7 @@ func TestOrder(t *testing.T) {
 // TestEnds ends a link in every possible way. Each time Recv must return an error at both
 // ends, and the handler must return too.
 func TestEnds(t *testing.T) {
+	needs.Slow(t)
 	for name, end := range map[string]func(up UpConn, down DownConn, c *Client, n *testNet, stop func()){
 		"agent closes":   func(up UpConn, _ DownConn, _ *Client, _ *testNet, _ func()) { up.Close(); up.Close() },
 		"leader closes":  func(_ UpConn, down DownConn, _ *Client, _ *testNet, _ func()) { down.Close(); down.Close() },

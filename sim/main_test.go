@@ -4,6 +4,8 @@ import (
 	"os"
 	"runtime/debug"
 	"testing"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // TestMain makes the garbage collector run less often. A simulated cluster is small, but its
@@ -12,5 +14,11 @@ func TestMain(m *testing.M) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(400)
 	}
+	// These few stories are in the first tier.
+	needs.SlowPackage(m,
+		TestStoryHandOff, TestStoryGrantLost, TestStoryCancelOvertakes, TestStoryWriterAmongReaders,
+		TestStoryPlainAPI, TestStoryProofOfDeath, TestStoryPausedHost, TestStoryKilledLeader,
+		TestStoryNewLeaderGivesWholeLeases, TestStoryQuorumGone, TestStoryDeadVotersAreReplaced, TestStorySnapshot,
+	)
 	os.Exit(m.Run())
 }

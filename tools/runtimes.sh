@@ -44,7 +44,7 @@ from_npm() {
 # note_version COMMAND... keeps the first line of its output for the summary.
 note_version() { "$@" | sed -n 1p | tee "$version_file"; }
 
-go_test() { "$GO" test -count=1 -timeout 30m "$@"; }
+go_test() { RAFTLOCK_SLOW=1 "$GO" test -count=1 -timeout 30m "$@"; }
 
 # test_lines_client Node|Java runs a client's own tests, the contract and the conformance scenarios.
 test_lines_client() {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/needs"
 	"github.com/raftlock/raftlock/trust"
 )
 
@@ -87,6 +88,7 @@ func startToJoin(t *testing.T, o Options) string {
 // An agent with a key refuses others without one. If the key is replaced while the agent
 // runs, it closes its connections, makes new ones at once, and loses no lock.
 func TestKeyIsReplaced(t *testing.T) {
+	needs.Slow(t)
 	o, seen := alone(t), &linked{Handler: slog.DiscardHandler}
 	o.KeyFile, o.Log = filepath.Join(t.TempDir(), "cluster.key"), slog.New(seen)
 	old, fresh := newKey(t), newKey(t)

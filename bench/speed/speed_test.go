@@ -38,6 +38,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(programVariable) != "" || os.Getenv(applicationsVariable) != "" {
 		main()
 	}
+	needs.SlowPackage(m)
 	os.Exit(m.Run())
 }
 

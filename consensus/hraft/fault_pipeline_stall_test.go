@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // libraryStream adapts a Stream to the library's transport.
@@ -94,6 +96,7 @@ func (l *library) end() {
 // never sends it anything again, although its heartbeats look healthy. If the "library
 // alone" half fails, the library has been fixed, and its own pipeline could be used.
 func TestRefusedWritesParkNoFollower(t *testing.T) {
+	needs.Slow(t)
 	for _, test := range []struct {
 		name  string
 		trans func(*pipeListener) raft.Transport

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // socketEnv makes this binary the application of a pod, with that socket.
@@ -24,6 +25,7 @@ func TestMain(m *testing.M) {
 	if socket := os.Getenv(socketEnv); socket != "" {
 		os.Exit(applicationMain(socket))
 	}
+	needs.SlowPackage(m)
 	os.Exit(withOut(m.Run))
 }
 

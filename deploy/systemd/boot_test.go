@@ -43,7 +43,10 @@ var programs = sync.OnceValue(func() error {
 // bin is where programs puts them.
 var bin string
 
-func TestMain(m *testing.M) { os.Exit(withBin(m.Run)) }
+func TestMain(m *testing.M) {
+	needs.SlowPackage(m)
+	os.Exit(withBin(m.Run))
+}
 
 func withBin(run func() int) int {
 	var err error

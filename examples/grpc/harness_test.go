@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 const (
@@ -30,6 +31,7 @@ var bin string
 
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", "5") // the tests mostly wait, so the default need not depend on the CPUs
+	needs.SlowPackage(m)
 	os.Exit(devagent.Main(m, root, &bin, "./examples/grpc"))
 }
 

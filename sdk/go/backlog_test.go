@@ -12,9 +12,11 @@ import (
 	"time"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 func TestLocksBeyondTheLimitWaitInTheirOrder(t *testing.T) {
+	needs.Slow(t)
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		f.with(func() { f.away = true })
 		f.breakStream()
@@ -62,6 +64,7 @@ func TestClosingEndsTheCallsInTheBacklog(t *testing.T) {
 }
 
 func TestReleasesInFlightAreBounded(t *testing.T) {
+	needs.Slow(t)
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		locks := make([]*Lock, inFlightMax+10)
 		for i := range locks {
@@ -86,6 +89,7 @@ func TestReleasesInFlightAreBounded(t *testing.T) {
 
 // Each waiter looks every few seconds whether its own session is in its way.
 func TestWaitingCostsTheSameForEachWaiter(t *testing.T) {
+	needs.Slow(t)
 	cpuTime := func() time.Duration {
 		var used syscall.Rusage
 		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &used)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // quickAgent is a stream to an agent that grants every lock at once. Nothing else ever holds
@@ -132,6 +133,7 @@ func BenchmarkLocks(b *testing.B) {
 // A renewal, a Lock and an Unlock cost a process the same, however many locks it holds. Of many
 // tries the fastest one counts, so other programs on this host do not matter.
 func TestManyLocksCostNoMore(t *testing.T) {
+	needs.Slow(t)
 	fastest := func(n int) time.Duration {
 		s, a, _ := quickSession(t, n)
 		best := time.Hour

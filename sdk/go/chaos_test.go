@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // story uses every feature once. However often its streams break, the result must be the
@@ -81,6 +83,7 @@ func TestStreamBrokenAtEveryMessage(t *testing.T) {
 
 // The stream is cut twice. The second cut comes while the client repairs the first.
 func TestStreamBrokenTwice(t *testing.T) {
+	needs.Slow(t)
 	for k := 1; k < 24 && !t.Failed(); k++ {
 		for gap := 1; gap < 6 && !t.Failed(); gap++ {
 			for mix := range 8 {
@@ -104,6 +107,7 @@ func TestStreamBrokenTwice(t *testing.T) {
 // valid, it holds the lock in the cluster, and the agent has reported a deadline that is
 // still ahead. And nothing is left behind at the end.
 func TestChaos(t *testing.T) {
+	needs.Slow(t)
 	first := rand.Uint64()
 	if text := os.Getenv("RAFTLOCK_SEED"); text != "" {
 		var err error

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // modelHold is one grant, as the model sees it.
@@ -56,7 +57,7 @@ type handleModel struct {
 // unlocked or lost. After each step, each of them must say what the model says.
 func TestHandlesAgainstAModel(t *testing.T) {
 	runs := uint64(2000)
-	if testing.Short() {
+	if needs.Short() {
 		runs = 150
 	}
 	for seed := range runs {

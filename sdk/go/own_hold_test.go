@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 func TestWaitForItsOwnHoldIsLogged(t *testing.T) {
@@ -44,6 +46,7 @@ func TestWaitForItsOwnHoldIsLogged(t *testing.T) {
 
 // The session gets the lock only after each waiter's first check.
 func TestManyWaitersCheckLessOften(t *testing.T) {
+	needs.Slow(t)
 	for waiters, want := range map[int]time.Duration{2: 15 * time.Second, 1000: 15 * time.Second, 3000: 20 * time.Second} {
 		withClient(t, func(t *testing.T, a *fakes, c *Client, log *logBook) {
 			a.current.Load().strangerTakes("hot")

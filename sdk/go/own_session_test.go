@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // fakes is an agent that a client can open several sessions with: a fake knows only one.
@@ -216,6 +217,7 @@ func TestClientReportsAMaximumTimeThatEndsAtOnce(t *testing.T) {
 }
 
 func TestThousandsWaitOnInAnotherSession(t *testing.T) {
+	needs.Slow(t)
 	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
 		a.current.Load().strangerTakes("a")
 		var callers sync.WaitGroup

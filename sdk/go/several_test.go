@@ -12,6 +12,7 @@ import (
 	"time"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 func TestLockAll(t *testing.T) {
@@ -68,6 +69,7 @@ func TestLockAllWaitsForItsTurnBeforeItTries(t *testing.T) {
 
 // Together, these callers want more locks than a session may have unanswered requests.
 func TestManyCallersOfLockAll(t *testing.T) {
+	needs.Slow(t)
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		var all sync.WaitGroup
 		const callers = unansweredMax/triesMax + 2

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // reporter answers watches, and requests about holders. It answers each watch with the next of
@@ -231,6 +232,7 @@ func second(_ bool, err error) error { return err }
 
 // Whoever asks for a lock hears when all who held it then have given it up.
 func TestAskReleaseWithin(t *testing.T) {
+	needs.Slow(t)
 	other := changed(taken, "a", 0)
 	other.Changes[0].Holder.Session = []byte{0xcd}
 	otherLeaves := changed(freed, "a", 12)

@@ -18,7 +18,10 @@ import (
 
 var bin string
 
-func TestMain(m *testing.M) { os.Exit(devagent.Main(m, "../..", &bin)) }
+func TestMain(m *testing.M) {
+	needs.SlowPackage(m)
+	os.Exit(devagent.Main(m, "../..", &bin))
+}
 
 // patience limits waits for what takes a moment, on a busy host.
 const patience = time.Minute

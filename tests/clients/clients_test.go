@@ -19,6 +19,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	needs.SlowPackage(m)
 	devagent.FindServers()
 	os.Exit(devagent.Main(m, root, &bin))
 }

@@ -32,6 +32,7 @@ func TestMain(m *testing.M) {
 		driveGoSDK()
 		return
 	}
+	needs.SlowPackage(m)
 	os.Exit(devagent.Main(m, root, &bin))
 }
 

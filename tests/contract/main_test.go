@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 	"github.com/raftlock/raftlock/tests/released"
 )
 
@@ -28,6 +29,7 @@ func TestMain(m *testing.M) {
 	case "run-waiter":
 		runWaiter(fromMillis(os.Args[1]))
 	default:
+		needs.SlowPackage(m)
 		os.Exit(devagent.Main(m, root, &bin))
 	}
 }

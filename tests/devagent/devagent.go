@@ -64,7 +64,7 @@ func Programs(root, dir string) error {
 		return Build(root, dir)
 	}
 	if made == "none" {
-		return errors.New("a test of the first tier may not start the programs: call needs.Long(t) first, or move the package to the second tier in tests/tiers.txt")
+		return errors.New("a test of the first tier may not start the programs: call needs.Slow(t) first, or needs.SlowPackage(m) in TestMain")
 	}
 	return errors.Join(
 		os.Symlink(filepath.Join(made, "raftlock-sidecar"), filepath.Join(dir, "raftlock-sidecar")),

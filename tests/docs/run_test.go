@@ -36,6 +36,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	needs.SlowPackage(m)
 	devagent.FindServers()
 	os.Exit(devagent.Main(m, root, &bin))
 }

@@ -9,7 +9,7 @@
 // take the place of MariaDB and Redis:
 //
 //	micromamba create --prefix /tmp/stores --channel conda-forge mysql-server mysql-client valkey-server
-//	RAFTLOCK_OTHER_STORES=/tmp/stores/bin go test ./tests/fence
+//	RAFTLOCK_SLOW=1 RAFTLOCK_OTHER_STORES=/tmp/stores/bin go test ./tests/fence
 //
 // RAFTLOCK_OTHER_POSTGRES likewise names a directory with the programs of another PostgreSQL.
 //

@@ -29,6 +29,7 @@ func TestMain(m *testing.M) {
 		runHolder(settings)
 		return
 	}
+	needs.SlowPackage(m)
 	devagent.FindServers()
 	os.Exit(devagent.Main(m, root, &bin))
 }

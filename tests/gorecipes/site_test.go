@@ -16,6 +16,7 @@ import (
 
 	"github.com/raftlock/raftlock/tests/devagent"
 	"github.com/raftlock/raftlock/tests/markdown"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 const (
@@ -26,7 +27,10 @@ const (
 
 var bin string
 
-func TestMain(m *testing.M) { os.Exit(devagent.Main(m, root, &bin)) }
+func TestMain(m *testing.M) {
+	needs.SlowPackage(m)
+	os.Exit(devagent.Main(m, root, &bin))
+}
 
 func must(t *testing.T, err error) {
 	t.Helper()

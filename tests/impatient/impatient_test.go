@@ -13,11 +13,15 @@ import (
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 var bin string
 
-func TestMain(m *testing.M) { os.Exit(devagent.Main(m, "../..", &bin)) }
+func TestMain(m *testing.M) {
+	needs.SlowPackage(m)
+	os.Exit(devagent.Main(m, "../..", &bin))
+}
 
 const (
 	owner = "worker"

@@ -12,6 +12,7 @@ import (
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 const root = "../.."
@@ -31,6 +32,7 @@ func TestMain(m *testing.M) {
 	case "holder":
 		err = holder(context.Background())
 	default:
+		needs.SlowPackage(m)
 		os.Exit(devagent.Main(m, root, &bin))
 	}
 	if err != nil {

@@ -45,6 +45,7 @@ func TestMain(m *testing.M) {
 		serveGo()
 		return
 	}
+	needs.SlowPackage(m)
 	os.Exit(devagent.Main(m, root, &bin))
 }
 

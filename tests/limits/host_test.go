@@ -25,7 +25,10 @@ var full = flag.Bool("full", false, "run the large tests at their full size")
 // bin is the directory with the programs.
 var bin string
 
-func TestMain(m *testing.M) { os.Exit(devagent.Main(m, "../..", &bin)) }
+func TestMain(m *testing.M) {
+	needs.SlowPackage(m)
+	os.Exit(devagent.Main(m, "../..", &bin))
+}
 
 func scaled(limit int) int {
 	if *full {

@@ -158,33 +158,40 @@ func TestAnotherPythonMakesItsEnvironments(t *testing.T) {
 
 // fakeTiers gives the clone a package of each kind, and a go command that runs script for "go test".
 func (c *clone) fakeTiers(script string) {
-	c.write("tests/tiers.txt", "# a comment\nfirst a\nfirst sim TestA TestB\nuncached smoke\nsecond slow/...\nsecond a TestC TestD\nsecond module\n")
-	c.write("module/go.mod", "")
+	for _, dir := range []string{"a", "sim", "sim/new", "slower", "module/below", ".bin/module"} {
+		c.write(dir+"/a_test.go", "// It does not call needs.SlowPackage(m).\n")
+	}
+	for _, dir := range []string{"slow", "slow/below", "tests/smoke"} {
+		c.write(dir+"/main_test.go", "\tneeds.SlowPackage(m)\n")
+	}
+	for _, dir := range []string{"module", "untested", ".bin/module"} {
+		c.write(dir+"/go.mod", "")
+	}
 	c.fake("go", `case "$*" in
-"list -e"*" ./a ./...") printf 'github.com/raftlock/raftlock/%s\n' a sim sim/new slow slow/below slower smoke ;;
+"list -e"*" ./...") printf 'github.com/raftlock/raftlock/%s\n' a sim sim/new slow slow/below slower tests/smoke ;;
 *"test -vet=off"*) `+script+` ;;
 esac`)
 }
 
 func TestEachTierRunsItsTests(t *testing.T) {
 	c := newClone(t)
-	c.fakeTiers(`printf 'ok  \t%s\n' "programs=${RAFTLOCK_PROGRAMS##*/} seeds=$RAFTLOCK_SEED$RAPID_SEED $*" |
+	c.fakeTiers(`printf 'ok  \t%s\n' "programs=${RAFTLOCK_PROGRAMS##*/} seeds=$RAFTLOCK_SEED$RAPID_SEED slow=$RAFTLOCK_SLOW $*" |
 		sed -E 's/ -(vet=off|(timeout|p) [^ ]+|skip [^ ]*Fire[^ ]*)//g'`)
 	first := []string{
-		"programs=none seeds=11 test -short -skip ^(TestC|TestD)$ ./a ./sim/new ./slower\n",
-		"programs=none seeds=11 test -short -run ^(TestA|TestB)$ ./sim\n",
-		"programs=bin seeds=11 test -count=1 ./smoke\n",
+		"programs=none seeds=11 slow=0 test ./a ./sim/new ./slower\n",
+		"programs=none seeds=11 slow=0 test ./sim\n",
+		"programs=bin seeds=11 slow=1 test -count=1 ./tests/smoke\n",
 	}
 	second := []string{
-		"programs=bin seeds=11 test -count=1 ./sim\n",
-		"test -count=1 ./slow/...\n",
-		"test -count=1 ./a ./sim/new ./slower\n",
+		"programs=bin seeds=11 slow=1 test -count=1 ./sim\n",
+		"slow=1 test -count=1 ./slow ./slow/below\n",
+		"slow=1 test -count=1 ./a ./sim/new ./slower\n",
 		"test -count=1 -run ^TestPlannedRestartsPauseLittle$ ./tests/processes\n",
 	}
 	for _, try := range []struct{ args, want []string }{
 		{[]string{"test"}, first},
 		{[]string{"test", "WITHOUT=slower/..."}, []string{" ./a ./sim/new\n", first[1], first[2]}},
-		{[]string{"test-all"}, slices.Concat(first, second, []string{"-C module test -count=1 ./...\n"})},
+		{[]string{"test-all"}, slices.Concat(first, second, []string{"slow=1 -C module test -count=1 ./...\n"})},
 		{[]string{"test-all", "WITHOUT=first module"}, second},
 	} {
 		said, ok := c.make(try.args...)
@@ -195,13 +202,22 @@ func TestEachTierRunsItsTests(t *testing.T) {
 	}
 }
 
+// Without the variable, a target that names no test would pass, and run none.
+func TestOtherTargetsRunSlowTests(t *testing.T) {
+	c := newClone(t)
+	c.fake("go", `echo "slow=$RAFTLOCK_SLOW $*"`)
+	c.env = append(c.env, "RAFTLOCK_SLOW=0")
+	said, _ := c.make("deploy-check")
+	c.wants(said, "slow=1 test ")
+}
+
 // Every part runs, whichever fails, and whatever the host lacks. The output ends with what was
 // left out and what failed.
 func TestOneFailureHidesNoOther(t *testing.T) {
 	c := newClone(t)
-	c.fakeTiers(`case "$*" in
-	*-short*./a*) printf -- '--- FAIL: TestA (1s)\nnoise\nFAIL\tgithub.com/raftlock/raftlock/fsm\t1s\n'; exit 1 ;;
-	*./slow/...) echo curl >>"$RAFTLOCK_LEFT_OUT"; printf 'FAIL\tgithub.com/raftlock/raftlock/uds [build failed]\n'; exit 1 ;;
+	c.fakeTiers(`case "$RAFTLOCK_SLOW $*" in
+	0*./a*) printf -- '--- FAIL: TestA (1s)\nnoise\nFAIL\tgithub.com/raftlock/raftlock/fsm\t1s\n'; exit 1 ;;
+	*./slow/below) echo curl >>"$RAFTLOCK_LEFT_OUT"; printf 'FAIL\tgithub.com/raftlock/raftlock/uds [build failed]\n'; exit 1 ;;
 	*module*) printf 'ok  \tthe module\n' ;;
 	esac`)
 	said, ok := c.make("test-all")

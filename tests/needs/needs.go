@@ -1,7 +1,11 @@
-// Package needs is the only way for a test to be left out: because it belongs to the second tier
-// (tests/tiers.txt), or because this host lacks something. What the host lacks goes into the file
-// that RAFTLOCK_LEFT_OUT names. "make test-all" prints that file in one line, and fails
-// for it in CI.
+// Package needs is the only way for a test to be left out: because it is slow, or because this host
+// lacks something.
+//
+// "go test ./..." and "make test" run the first tier. Its tests are quick, need only Go, and start no
+// other program of this tree. Slow, Long and SlowPackage move tests to the second tier.
+//
+// What the host lacks goes into the file that RAFTLOCK_LEFT_OUT names. "make test-all" prints that
+// file in one line, and fails for it in CI.
 //
 // It starts no goroutine.
 package needs
@@ -35,14 +39,6 @@ const systemd = "/lib/systemd/systemd"
 
 // Systemd lists the programs that are needed to boot a systemd and to use it.
 var Systemd = []string{systemd, "systemctl", "systemd-sysusers", "unshare", "nsenter", "setpriv", "ip"}
-
-// Long moves the test to the second tier, which only "make test-all" runs.
-func Long(t testing.TB) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip(`too long for -short: "make test-all" runs it`)
-	}
-}
 
 // ReleaseCheck ends a test that only "make release-check" runs.
 func ReleaseCheck(t testing.TB) {
@@ -115,14 +111,16 @@ func LeaveOut(t testing.TB, missing string) {
 // Record notes that tests were left out because something is missing on this host. It panics if
 // it cannot, because they would look as if they had passed.
 func Record(missing string) {
-	path := os.Getenv("RAFTLOCK_LEFT_OUT")
-	if path == "" {
-		return
+	if path := os.Getenv("RAFTLOCK_LEFT_OUT"); path != "" {
+		appendLine(path, missing)
 	}
+}
+
+func appendLine(path, line string) {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	if err == nil {
 		defer func() { _ = file.Close() }()
-		_, err = fmt.Fprintln(file, missing)
+		_, err = fmt.Fprintln(file, line)
 	}
 	if err != nil {
 		panic(err)

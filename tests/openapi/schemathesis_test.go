@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // Schemathesis makes valid and invalid requests from the file, sends them to a real agent, and
 // compares the answers with the file. "make openapi-test" runs this, and names the program.
 func TestAgentFollowsTheFile(t *testing.T) {
+	needs.Slow(t)
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)

@@ -5,6 +5,10 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
-func TestMain(m *testing.M) { os.Exit(devagent.Main(m, root, &bin)) }
+func TestMain(m *testing.M) {
+	needs.SlowPackage(m)
+	os.Exit(devagent.Main(m, root, &bin))
+}

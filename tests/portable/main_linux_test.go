@@ -1,7 +1,6 @@
 package portable
 
 import (
-	"flag"
 	"os"
 	"syscall"
 	"testing"
@@ -9,10 +8,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 func TestMain(m *testing.M) {
-	if flag.Parse(); testing.Short() { // every test leaves itself out: the programs take too long to compile
+	needs.SlowPackage(m)
+	if testing.Short() { // every test leaves itself out: the programs take too long to compile
 		os.Exit(m.Run())
 	}
 	if os.Getenv(reapedVariable) == "" {

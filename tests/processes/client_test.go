@@ -271,7 +271,7 @@ func (a *agent) customer(l load) *customer {
 	t.Helper()
 	l.Socket = a.socket
 	if l.Kind == toolClient {
-		l.Tool = program(t, toolProgram)
+		l.Tool = program(toolProgram)
 	}
 	text, err := json.Marshal(l)
 	must(t, err)

@@ -238,7 +238,7 @@ func (a *agent) startAs(s spawn) {
 	if a.old {
 		s.path, s.args = filepath.Join(a.c.oldPrograms, agentProgram), a.args
 	} else {
-		s.path, s.args = program(a.c.t, agentProgram), slices.Concat(a.args, a.news)
+		s.path, s.args = program(agentProgram), slices.Concat(a.args, a.news)
 	}
 	s.log = a.log
 	a.proc = a.on.start(a.c.t, s)

@@ -83,7 +83,7 @@ func TestKilledRunner(t *testing.T) {
 	const append1 = `while :; do echo "$RAFTLOCK_TOKEN" >> "$0"; done`
 	start := func(a *agent) *process {
 		return home.start(t, spawn{
-			path: program(t, toolProgram),
+			path: program(toolProgram),
 			args: []string{"run", "--socket", a.socket, "--ttl", "30s", "appending", "--", "sh", "-c", append1, file},
 			log:  a.log,
 		})

@@ -3,9 +3,7 @@ package processes
 import (
 	"cmp"
 	"errors"
-	"flag"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -40,7 +38,7 @@ const (
 
 func TestMain(m *testing.M) {
 	var code int
-	switch os.Getenv(partEnv) {
+	switch part := os.Getenv(partEnv); part {
 	case partApplication:
 		code = applicationMain()
 	case partClient:
@@ -53,10 +51,13 @@ func TestMain(m *testing.M) {
 		fmt.Println(time.Now().UTC().Format(time.DateOnly))
 	case partInit:
 		code = initMain()
-	case partTests:
-		code = testsMain(m)
 	default:
-		code = outerMain()
+		needs.SlowPackage(m)
+		if part == partTests {
+			code = testsMain(m)
+		} else {
+			code = outerMain()
+		}
 	}
 	os.Exit(code)
 }
@@ -69,7 +70,6 @@ func outerMain() int {
 		needs.Record(missing)
 		return 0
 	}
-	flag.Parse()
 	dir, remove, err := runDir()
 	if err != nil {
 		return complain(err)
@@ -251,23 +251,5 @@ const (
 	toolProgram  = "raftlock"
 )
 
-// shipped says where the source of each program is.
-var shipped = map[string]string{agentProgram: "cmd/sidecar", toolProgram: "cmd/raftlock"}
-
-// noteFiles calls os.Stat for all sources of a program. go test notices that, and does
-// not use a cached result after one of them has changed.
-func noteFiles(dir string) error {
-	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-		if err == nil {
-			_, err = os.Stat(path)
-		}
-		return err
-	})
-}
-
 // program returns the path of a program that build has built.
-func program(t testing.TB, name string) string {
-	t.Helper()
-	must(t, noteFiles(filepath.Join(root, shipped[name])))
-	return runPath("bin", name)
-}
+func program(name string) string { return runPath("bin", name) }

@@ -13,7 +13,6 @@ import (
 func pythonProgram(t testing.TB) string {
 	t.Helper()
 	path, _ := devagent.Python(t, root)
-	must(t, noteFiles(filepath.Join("..", "..", "sdk", "python", "src")))
 	return path
 }
 

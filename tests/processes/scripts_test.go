@@ -169,7 +169,7 @@ func TestRunIsKilledAfterItsAgentsContainerRestarted(t *testing.T) {
 	at, lock := r.others[0], t.Name()
 	started := runPath("started-in-a-container")
 	holder := home.start(t, spawn{
-		path: program(t, toolProgram), pidNamespace: true, log: at.log,
+		path: program(toolProgram), pidNamespace: true, log: at.log,
 		args: []string{"run", "--socket", at.socket, "--ttl", "10m", lock, "--", "sh", "-c", `: > "$0"; exec sleep 600`, started},
 	})
 	defer holder.kill()
@@ -222,7 +222,7 @@ func TestHoldWarns(t *testing.T) {
 	} {
 		cmd := exec.Command("bash", "-ec", x.script, "warns/"+x.name)
 		cmd.Dir = t.TempDir()
-		cmd.Env = append(environment(), "RAFTLOCK_SOCKET="+at.socket, "PATH="+filepath.Dir(program(t, toolProgram))+":"+os.Getenv("PATH"))
+		cmd.Env = append(environment(), "RAFTLOCK_SOCKET="+at.socket, "PATH="+filepath.Dir(program(toolProgram))+":"+os.Getenv("PATH"))
 		out, err := cmd.CombinedOutput()
 		if said := string(out); err != nil || strings.Count(said, "warning") != x.times || !strings.Contains(said, x.warning) {
 			t.Errorf("%s: %v, want %d warnings with %q: %s", x.name, err, x.times, x.warning, said)

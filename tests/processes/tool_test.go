@@ -34,7 +34,7 @@ func (a *agent) types(t testing.TB, args ...string) *typed {
 // typesWith is types with more variables.
 func (a *agent) typesWith(t testing.TB, env []string, args ...string) *typed {
 	t.Helper()
-	p := &typed{t: t, args: args, cmd: exec.Command(program(t, toolProgram), args...)}
+	p := &typed{t: t, args: args, cmd: exec.Command(program(toolProgram), args...)}
 	p.cmd.Env = append(append(environment(), env...), "RAFTLOCK_SOCKET="+a.socket)
 	p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.errors
 	p.cmd.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL}

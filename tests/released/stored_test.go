@@ -26,6 +26,7 @@ import (
 var bin string
 
 func TestMain(m *testing.M) {
+	needs.SlowPackage(m)
 	os.Exit(devagent.Main(m, root, &bin))
 }
 

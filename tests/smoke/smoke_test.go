@@ -7,11 +7,15 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 var bin string
 
-func TestMain(m *testing.M) { os.Exit(devagent.Main(m, "../..", &bin)) }
+func TestMain(m *testing.M) {
+	needs.SlowPackage(m)
+	os.Exit(devagent.Main(m, "../..", &bin))
+}
 
 // hold starts a process that waits for the lock and keeps it. token returns once it has the lock.
 // The lease is longer than the wait, so a lock that is only freed by its lease comes too late.

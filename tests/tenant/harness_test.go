@@ -11,6 +11,7 @@ import (
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // patience limits each wait. It is long, because the host may be busy.
@@ -18,7 +19,10 @@ const patience = 2 * time.Minute
 
 var bin string
 
-func TestMain(m *testing.M) { os.Exit(devagent.Main(m, "../..", &bin)) }
+func TestMain(m *testing.M) {
+	needs.SlowPackage(m)
+	os.Exit(devagent.Main(m, "../..", &bin))
+}
 
 type cluster struct {
 	*devagent.Cluster

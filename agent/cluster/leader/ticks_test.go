@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 func (v *voter) setVersion(version uint32) {
@@ -75,6 +76,7 @@ func TestTicksOfANewLeader(t *testing.T) {
 // The only voter cannot know whether its disk has lost a renewal, so a plain lock gets its whole
 // TTL after a restart. A minimum time goes on, even if no leader lasts for a tenth of it.
 func TestRestartsOfTheOnlyVoter(t *testing.T) {
+	needs.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		const long, restarts = 100 * time.Second, 8
 		v := newVoter(t)

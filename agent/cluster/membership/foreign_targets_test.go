@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // joined is what a simulated host knows of its join targets. It does the same as the
@@ -212,6 +214,7 @@ func TestClusterLivesWithAForeignTarget(t *testing.T) {
 // and crash, one at a time. There must never be two clusters, and after the keys were
 // mended there must be exactly one.
 func TestHalfWithAnotherKey(t *testing.T) {
+	needs.Slow(t)
 	schedules := (1 + number(t, "RAFTLOCK_SCHEDULES", 200)) / 2
 	first := number(t, "RAFTLOCK_SEED", 1)
 	founded := 0

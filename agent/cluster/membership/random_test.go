@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // TestRandomSchedules makes first starts with many faults: killed and restarted agents,
@@ -17,6 +19,7 @@ import (
 // crashes around saves. RAFTLOCK_SCHEDULES sets the number of schedules, and
 // RAFTLOCK_SEED the first seed.
 func TestRandomSchedules(t *testing.T) {
+	needs.Slow(t)
 	schedules := number(t, "RAFTLOCK_SCHEDULES", 200)
 	first := number(t, "RAFTLOCK_SEED", 1)
 	total, slowest := make(map[string]int), 0

@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // The figures of "When tokens can go back" in docs/backup.md. Tokens jump whenever a majority restarts
@@ -149,6 +150,7 @@ func (y *years) step(copies []savedState) (what string, promised bool) {
 // and recoveries. Tokens rise whenever the page says so. Each exception that it names does happen,
 // and --above then helps.
 func TestTokensOverTheYears(t *testing.T) {
+	needs.Slow(t)
 	rose, fell := map[string]int{}, map[string]int{}
 	seeds := uint64(300)
 	if testing.Short() {
@@ -186,6 +188,7 @@ func TestTokensOverTheYears(t *testing.T) {
 
 // Neither the highest --above nor any number of recoveries takes a token to 2^53.
 func TestTokensStayBelowTheLimit(t *testing.T) {
+	needs.Slow(t)
 	for _, above := range []uint64{0, AboveMax} {
 		y := &years{t: t, rand: rand.New(rand.NewPCG(1, 53)), state: fsm.New(), now: 1_800_000_000, highest: above}
 		for i := range 1000 {

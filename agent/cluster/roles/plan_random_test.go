@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // TestAnyDisturbances lets anything happen to a cluster, at any moment, and shows three things:
@@ -15,6 +17,7 @@ import (
 //   - Once the disturbances end, the cluster soon is as it should be.
 //   - Then it stays like that, whoever leads.
 func TestAnyDisturbances(t *testing.T) {
+	needs.SeedRapid()
 	pauses := []time.Duration{0, time.Second, 15 * time.Second, 2 * time.Minute, 11 * time.Minute}
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)

@@ -18,6 +18,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // said collects what the Log tells the agent's own log.
@@ -105,6 +107,7 @@ func fifo(t *testing.T) string {
 // Nobody reads the pipe at first. Record returns all the same, and later every event is in the
 // log, or was counted in the place where it is missing.
 func TestFullPipe(t *testing.T) {
+	needs.Slow(t)
 	path := fifo(t)
 	l, said := open(t, path)
 	const events = 20_000

@@ -12,6 +12,7 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // crowded is a Host with one session that holds many locks. Its clock stands still, and
@@ -135,6 +136,7 @@ func BenchmarkLocks(b *testing.B) {
 // A heartbeat, an acquire and a release cost an agent the same, however many locks the session
 // holds. Of many tries the fastest one counts, so other programs on this host do not matter.
 func TestManyLocksCostNoMore(t *testing.T) {
+	needs.Slow(t)
 	fastest := func(n int) time.Duration {
 		c, best := newCrowded(t, n), time.Hour
 		for range 200 {

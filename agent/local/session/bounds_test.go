@@ -12,6 +12,7 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // beliefs returns n entries for an application's list, with rising sequences that begin
@@ -202,6 +203,7 @@ func TestUnfinishedListIsCounted(t *testing.T) {
 // at once than the queue of its link takes. Otherwise that link would break, and the next
 // one too.
 func TestLinkIsNotFlooded(t *testing.T) {
+	needs.Slow(t)
 	t.Run("many sessions", func(t *testing.T) { linkIsNotFlooded(t, 5, command.WaitsAndHoldsMaxFirst) })
 	t.Run("many locks", func(t *testing.T) { linkIsNotFlooded(t, 1, command.WaitsAndHoldsMax) })
 }

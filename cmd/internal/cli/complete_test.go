@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // completed returns what a shell would offer. The last argument is the word that is being
@@ -38,6 +40,7 @@ func TestCompletionOffersLocks(t *testing.T) {
 }
 
 func TestCompletionOmitsNamesThatAShellInterprets(t *testing.T) {
+	needs.Slow(t)
 	a, socket := startAgent(t)
 	for _, c := range " !\"#$&'()*;<>?[\\]^`{|}~\u00a0\u202e\u2019" {
 		a.OtherTakes("a" + string(c) + "b")

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // The answers of an agent that is being drained: first somebody holds a lock, then the agent
@@ -98,6 +99,7 @@ func TestDrainIsInterrupted(t *testing.T) {
 // A run on a host whose agent is being drained waits until the drain is over, or as long as it
 // wants to wait.
 func TestRunWhileDrained(t *testing.T) {
+	needs.Slow(t)
 	a, socket := startAgent(t)
 	a.AcceptSessions(false)
 	p := start(t, socket, "run", "--wait", "300ms", "a", "--", "true")

@@ -108,6 +108,7 @@ var comparisons = []comparison{
 // The same scripts must do the same with flock(1) and with raftlock run, except where the manual
 // says why not.
 func TestRunIsLikeFlock(t *testing.T) {
+	needs.Slow(t)
 	needs.Programs(t, "flock", "setsid")
 	manual, err := os.ReadFile("../../../docs/shell-reference.md")
 	if err != nil {

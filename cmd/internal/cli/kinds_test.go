@@ -17,6 +17,7 @@ import (
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 func TestRunInEveryWay(t *testing.T) {
@@ -302,6 +303,7 @@ func TestWatchAsJSON(t *testing.T) {
 }
 
 func TestWatchFails(t *testing.T) {
+	needs.Slow(t)
 	a, socket := startAgent(t)
 	for _, c := range []struct {
 		args []string
@@ -378,6 +380,7 @@ func TestAsk(t *testing.T) {
 
 // With --within, the command waits until the holders have given the lock up.
 func TestAskWithin(t *testing.T) {
+	needs.Slow(t)
 	a, socket := startAgent(t)
 	a.OtherTakes("a")
 	change := func(what raftlockv1.Change_What, index uint64) *raftlockv1.WatchResponse {

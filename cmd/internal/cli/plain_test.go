@@ -20,6 +20,7 @@ import (
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // Each case is a story: its lines are typed one after the other, with the same agent.
@@ -223,6 +224,7 @@ func (mute) Release(ctx context.Context, _ *raftlockv1.ReleaseRequest) (*raftloc
 // If it is not known whether the request was applied, the user is told so, and what to do
 // next.
 func TestUnansweredCommandsSayWhatMayBe(t *testing.T) {
+	needs.Slow(t)
 	socket := filepath.Join(t.TempDir(), "s")
 	listener, err := net.Listen("unix", socket)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // typed runs a command in this process.
@@ -392,6 +393,7 @@ func TestMisspeltCommand(t *testing.T) {
 
 // If a user forgets to name the socket, the error comes soon and begins with the cause.
 func TestReadersAreToldSoonThatNobodyIsThere(t *testing.T) {
+	needs.Slow(t)
 	socket := t.TempDir() + "/nobody"
 	for _, verb := range [][]string{{"get", "a"}, {"ls"}, {"status"}, {"members"}} {
 		code, _, errs := typed(append(verb, "--socket", socket)...)

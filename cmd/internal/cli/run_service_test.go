@@ -20,6 +20,7 @@ func runInShell(t *testing.T, socket, script string, args ...string) *program {
 
 // su starts its command in a new login session. What that leaves behind is not a daemon.
 func TestLeftoversInAnotherSession(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	for name, output := range map[string]string{"a pipe": "", "a file": ">log 2>&1", "the null device": ">/dev/null 2>&1", "only stderr": ">&-"} {
 		t.Run(name, func(t *testing.T) {
@@ -127,6 +128,7 @@ func TestRunReapsOrphans(t *testing.T) {
 
 // systemd names the process that it has started. The command must find its own PID there.
 func TestRunPassesOnSystemdsSockets(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	const show = `echo "$LISTEN_PID $WATCHDOG_PID $LISTEN_FDS $LISTEN_PIDFDID" | sed "s/\b$$\b/own/g"; cat <&3`
 	for _, c := range []struct{ name, variables, command, want string }{

@@ -182,6 +182,7 @@ func startInGroup(t *testing.T, socket string, args ...string) *program {
 
 // A launcher passes SIGTERM on, as make does. With --single-child, its child gets only that one.
 func TestLauncherIsStoppedOnce(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	// The launcher reports the signal instead of passing it on, and stays until it is killed.
 	const launcher = `trap 'echo launcher' TERM; sh -c "$0" & while :; do sleep 0.005 & wait $!; done`
@@ -211,6 +212,7 @@ func TestOthersAreStoppedAfterTheSingleChild(t *testing.T) {
 
 // A process that outlives the command is killed in the end, and gets no second SIGTERM before that.
 func TestLeftoverGetsOneSIGTERM(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	const plain = `sh -c "$0" & wait`
 	for _, c := range []struct {

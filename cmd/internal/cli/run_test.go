@@ -406,6 +406,7 @@ func TestRunLosesItsSession(t *testing.T) {
 }
 
 func TestRunIsTooLate(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	a, socket := startAgent(t)
 	a.IgnoreJoins(func(int) bool { return true })

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // inPath returns a PATH in which this program is found as raftlock.
@@ -80,6 +81,7 @@ func TestRunAfterTheRunThatStartedIt(t *testing.T) {
 // By the exit status, a script can distinguish three cases: the lock is held, something
 // went wrong, or the command itself returned the status.
 func TestRunExitStatusesForScripts(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name  string

@@ -31,6 +31,7 @@ func grantWhileSuspended(t *testing.T, args ...string) (*fakeagent.Agent, *progr
 }
 
 func TestSignalEndsASuspendedWait(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	for _, args := range [][]string{
 		{"run", "a", "--", "echo", "started"},

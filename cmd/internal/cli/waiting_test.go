@@ -156,6 +156,7 @@ func TestRunWaitsForNothing(t *testing.T) {
 
 // A wait whose session has ended queues again, within its limit. A refusal still ends it.
 func TestRunQueuesAgain(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	waiter := func(t *testing.T, flags ...string) (*fakeagent.Agent, *program) {
 		t.Helper()

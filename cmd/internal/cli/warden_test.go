@@ -112,7 +112,7 @@ func TestNothingOutlivesTheLock(t *testing.T) {
 		{"force-release", func(_ *testing.T, v victims) { v.agent.Revoke("a") }, 76},
 	} {
 		for name, script := range hideouts {
-			if testing.Short() && name != "a double fork" {
+			if needs.Short() && name != "a double fork" {
 				continue
 			}
 			t.Run(c.name+"/"+name, func(t *testing.T) {
@@ -152,6 +152,7 @@ func TestCommandDiesWithTheWarden(t *testing.T) {
 }
 
 func TestPausedWardensJobIsKilledBeforeV(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	beforeV(t, time.Second, func() (v, last time.Duration) {
 		a, socket := startAgent(t)
@@ -204,6 +205,7 @@ func TestRunThatCannotJoin(t *testing.T) {
 
 // A run whose runner cannot join does not keep the lock from others for ever.
 func TestRunGivesUpJoining(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	a, socket := startAgent(t)
 	a.IgnoreJoins(func(int) bool { return true })

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // asAgent is the variable that turns the test binary into the program itself.
@@ -165,6 +167,7 @@ func full(t *testing.T) *os.File {
 // The agent serves and stops whatever happens to its output. For example, a container's
 // log driver can block, "| head -3" exits early, and a disk can be full.
 func TestOutputThatIsNotTaken(t *testing.T) {
+	needs.Slow(t)
 	for _, c := range []struct {
 		name string
 		file func(*testing.T) *os.File

@@ -197,6 +197,7 @@ func TestTestAgentEndsWithItsRunner(t *testing.T) {
 
 // The stall lasts until a lease of 2 s has ended, which is longer than all of Raft's timeouts.
 func TestTestAgentOutlastsAStall(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	a := startTestAgent(t, testAgentCommand(nil))
 	before, err := a.client.Status(t.Context())

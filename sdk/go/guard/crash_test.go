@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 var (
@@ -256,6 +258,7 @@ func (l *ledger) judge(t *testing.T, g *Guard, when string) {
 // without a loss of power. It then ends the next process, sometimes while that one opens
 // the file, and so on. Every token that was accepted must be remembered all the time.
 func TestNothingAcceptedIsForgotten(t *testing.T) {
+	needs.Slow(t)
 	const checks = 60
 	renewed := 0
 	for seed := range uint64(20) {

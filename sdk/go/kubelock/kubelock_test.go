@@ -15,6 +15,7 @@ import (
 	"github.com/raftlock/raftlock/sdk/go/kubelock"
 	"github.com/raftlock/raftlock/sdk/go/raftlocktest"
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // bound is longer than anything here takes, and shorter than slow.
@@ -25,7 +26,10 @@ const slow = 10 * time.Minute
 
 var bin string
 
-func TestMain(m *testing.M) { os.Exit(devagent.Main(m, "../../..", &bin)) }
+func TestMain(m *testing.M) {
+	needs.SlowPackage(m)
+	os.Exit(devagent.Main(m, "../../..", &bin))
+}
 
 // candidate is an operator that runs client-go's elector.
 type candidate struct {

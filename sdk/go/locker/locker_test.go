@@ -11,6 +11,7 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/locker"
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // bound is longer than anything here takes.
@@ -18,7 +19,10 @@ const bound = time.Minute
 
 var bin string
 
-func TestMain(m *testing.M) { os.Exit(devagent.Main(m, "../../..", &bin)) }
+func TestMain(m *testing.M) {
+	needs.SlowPackage(m)
+	os.Exit(devagent.Main(m, "../../..", &bin))
+}
 
 func open(t *testing.T, agent *devagent.Agent) *raftlock.Session {
 	t.Helper()

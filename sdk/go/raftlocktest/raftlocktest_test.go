@@ -13,9 +13,11 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/raftlocktest"
 	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 func TestMain(m *testing.M) {
+	needs.SlowPackage(m)
 	bin, err := os.MkdirTemp("", "raftlocktest")
 	if err == nil {
 		defer func() { _ = os.RemoveAll(bin) }()

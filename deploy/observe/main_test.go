@@ -1,0 +1,12 @@
+package observe
+
+import (
+	"testing"
+
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+func TestMain(m *testing.M) {
+	needs.SlowPackage(m)
+	m.Run()
+}
