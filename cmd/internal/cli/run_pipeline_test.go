@@ -1,15 +1,21 @@
 package cli
 
 import (
+	"encoding/binary"
+	"errors"
+	"fmt"
 	"strconv"
 	"syscall"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/raftlock/raftlock/tests/fakeagent"
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
-// pipelines is a job with pipelineCount pipelines, whose loaders print their names if their input ends.
+// pipelines is a job with pipelineCount pipelines. Their loaders print their PIDs when they are ready, and
+// their names if their input ends.
 // The idle processes get their signals between a writer and its loader, which widens the race.
 // $0 is the socket of an inner run, and $1 a command with which both runs begin.
 const (
@@ -18,7 +24,7 @@ const (
 eval "$1"
 exec 3>&1
 dump() { sleep 60 & for i in {1..8}; do sleep 60 >/dev/null & done; echo half; wait; }
-load() { read -r; echo ready >&3; read -r; echo "$1" >&3; }
+load() { read -r; echo $BASHPID >&3; read -r; echo "$1" >&3; }
 export -f dump load
 dump | load plain &
 bash -c 'bash -c dump; :' | bash -c 'load nested' &
@@ -47,23 +53,59 @@ func TestStopDoesNotEndAPipelinesInput(t *testing.T) {
 		{"hold-at-most, TERM is ignored", "--hold-at-most 2s --stop-timeout 200ms", deaf, wait},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			const tries = 3 // the host may be too busy in one
-			for range tries {
+			expectMostlyClean(t, func() error {
 				a, socket := startAgent(t)
 				_, innerSocket := startAgent(t)
 				p := runInShell(t, socket, `exec raftlock run $0 a -- bash -c "$@"`, c.flags, pipelines, innerSocket, c.prefix)
+				// Even unprotected loaders often get their signals in time, above all on a busy host.
+				// So also watch whether the warden opens their pipes.
+				opens, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer unix.Close(opens)
 				for range pipelineCount {
-					p.line()
+					if _, err := unix.InotifyAddWatch(opens, "/proc/"+p.line()+"/fd/0", unix.IN_OPEN); err != nil {
+						return fmt.Errorf("watch a loader's input: %w", err) // it may have been stopped already
+					}
 				}
 				c.stop(t, a, p)
 				published := p.rest()
-				if _ = p.cmd.Wait(); published == "" {
-					return
+				if _ = p.cmd.Wait(); published != "" {
+					return fmt.Errorf("half an input was published: %q", published)
 				}
-				t.Logf("published: %q", published)
-			}
-			t.Errorf("half an input was published in all %d tries", tries)
+				var first unix.InotifyEvent
+				event := make([]byte, unix.SizeofInotifyEvent)
+				_, _ = unix.Read(opens, event)
+				if _, _ = binary.Decode(event, binary.NativeEndian, &first); first.Mask != unix.IN_OPEN {
+					return errors.New("the warden held no pipe")
+				}
+				return nil
+			})
 		})
+	}
+}
+
+// expectMostlyClean fails if more than about a third of the tries are bad. It cannot ask for
+// none, because a warden on a busy host holds no pipes. So it asks for two clean tries, and for two more
+// after each bad one.
+//
+// If half of all tries are bad, eight calls all pass once in 2,000 runs. If a tenth are, one of them fails
+// less than once in a million runs.
+func expectMostlyClean(t *testing.T, try func() error) {
+	t.Helper()
+	const neededMax = 20
+	for tries, bad, needed := 0, 0, 2; needed > 0; tries++ {
+		if needed >= neededMax {
+			t.Fatalf("%d of %d tries were bad", bad, tries)
+		}
+		if err := try(); err == nil {
+			needed--
+		} else {
+			t.Log(err)
+			bad++
+			needed += 2
+		}
 	}
 }
 
