@@ -141,18 +141,17 @@ func TestDeposedLeaderRefusesEveryRead(t *testing.T) {
 			var last uint64
 			post := func() {
 				message := slices.Clone(before)
-				for _, upkeep := range []bool{false, false, true, true} {
-					q := get("x")
+				for i, q := range []*linkpb.Query{get("x"), get("x"), get("x"), get("x"), list("")} {
 					last++
-					q.Id, q.Upkeep = last, upkeep
+					q.Id, q.Upkeep = last, i == 2 || i == 3
 					ids, message = append(ids, q.Id), append(message, &link.Up{Frame: &linkpb.Up_Query{Query: q}})
 				}
 				host.up <- message
 			}
 			post()
 			time.Sleep(2 * round)
-			if got := len(host.frames(func(f *link.Down) bool { return f.GetQuery().GetOk() })); got != 4 {
-				t.Fatalf("before the election, %d of 4 reads have succeeded", got)
+			if got := len(host.frames(func(f *link.Down) bool { return f.GetQuery().GetOk() })); got != 5 {
+				t.Fatalf("before the election, %d of 5 reads have succeeded", got)
 			}
 			f.term.Add(1)
 			ids = nil
