@@ -98,7 +98,7 @@ var insideLimits = []string{
 // Each limit of the state machine must have a row on the page, or be in the list above.
 func TestNoLimitIsForgotten(t *testing.T) {
 	told := read(t, "tests/docs/limits_test.go")
-	names := regexp.MustCompile(`(?m)^\t(\w+Max)\s+= `).FindAllStringSubmatch(read(t, "fsm/command/limits.go"), -1)
+	names := regexp.MustCompile(`(?m)^(?:\t|const )(\w+Max)\b[\w. ]*= `).FindAllStringSubmatch(read(t, "fsm/command/limits.go"), -1)
 	if len(names) < 10 {
 		t.Fatalf("only %d limits found", len(names))
 	}
