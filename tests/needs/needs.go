@@ -1,7 +1,7 @@
 // Package needs is the only way for a test to be left out: because it is slow, or because this host
 // lacks something.
 //
-// "go test ./..." and "make test" run the first tier. Its tests are quick, need only Go, and start no
+// "go test ./..." runs the first tier. Its tests are quick, need only Go, and start no
 // other program of this tree. Slow, Long and SlowPackage move tests to the second tier.
 //
 // What the host lacks goes into the file that RAFTLOCK_LEFT_OUT names. "make test-all" prints that

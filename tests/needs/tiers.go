@@ -8,39 +8,40 @@ import (
 	"os"
 	"path"
 	"reflect"
+	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
 	"testing"
 )
 
-// slowVariable asks for the second tier. The Makefile sets it for every target but "make test".
+// slowVariable asks for the second tier. The Makefile sets it, and tools/test.sh turns it off for the first tier.
 const slowVariable = "RAFTLOCK_SLOW"
 
 // onlyQuick is true if SlowPackage has set -run, and not the user.
 var onlyQuick bool
 
-// slowWanted reports whether the variable asks for the second tier, or a flag selects tests by name.
+// slowWanted reports whether the variable asks for the second tier, or -run selects tests.
 func slowWanted() bool {
 	if text := os.Getenv(slowVariable); text != "" {
 		wanted, err := strconv.ParseBool(text)
 		if err != nil {
-			fmt.Fprintf(os.Stderr, "%s is %q: use 1 to run the slow tests, or 0 to leave them out\n", slowVariable, text)
+			fmt.Fprintf(os.Stderr, "%s is %q: use 1 to run all slow tests, or 0 for only those that -run selects\n", slowVariable, text)
 			os.Exit(2)
 		}
 		if wanted {
 			return true
 		}
 	}
-	return !onlyQuick && testFlag("run")+testFlag("bench")+testFlag("fuzz")+testFlag("list") != ""
+	return !onlyQuick && testFlag("run") != ""
 }
 
 // Slow moves the test to the second tier. It runs only if -run selects it, or RAFTLOCK_SLOW is 1.
 // Go does not cache its result, so it may build and start programs.
 func Slow(t testing.TB) {
 	t.Helper()
-	if !slowWanted() {
-		t.Skipf("slow: run it with -run '^%s$', or with %s=1", t.Name(), slowVariable)
+	if _, isBenchmark := t.(*testing.B); !isBenchmark && !slowWanted() {
+		t.Skipf("slow: run it with -run '^%s$', or with %s=1", regexp.QuoteMeta(t.Name()), slowVariable)
 	}
 	if err := os.Remove(testFlag(inputLogFlag)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.Fatal(err)
@@ -51,20 +52,27 @@ func Slow(t testing.TB) {
 func Long(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
-		t.Skipf("too long for -short: run it without that flag, and with -run '^%s$'", t.Name())
+		t.Skipf("too long for -short: run it without that flag, and with -run '^%s$'", regexp.QuoteMeta(t.Name()))
 	}
 	Slow(t)
 }
 
-// SlowPackage is Slow for all tests of a package but the quick ones. If the second tier is not wanted,
-// it runs those and exits. Call it in TestMain before anything is built, but not in a helper process.
+// SlowPackage is Slow for all tests of a package except the quick ones. If the second tier is not wanted,
+// it runs those, without the setup that follows, and exits. A helper process must not call it.
 //
-// tools/test.sh searches for this call, so that "make test" need not compile the package's tests.
+//	func TestMain(m *testing.M) {
+//		needs.SlowPackage(m)
+//		// Build programs here.
+//		m.Run()
+//	}
 func SlowPackage(m *testing.M, quick ...func(*testing.T)) {
 	flag.Parse()
 	if slowWanted() {
 		setFlag("test."+inputLogFlag, "")
 		return
+	}
+	if testFlag("list") != "" {
+		os.Exit(m.Run())
 	}
 	var names []string
 	for _, test := range quick {
@@ -73,6 +81,9 @@ func SlowPackage(m *testing.M, quick ...func(*testing.T)) {
 	}
 	onlyQuick = true
 	setFlag("test.run", "^("+strings.Join(names, "|")+")$")
+	if testFlag("bench") != "" || testFlag("fuzz") != "" {
+		return // these need the setup, and are never cached
+	}
 	fmt.Printf("The slow tests of this package are left out: run them with -run NAME, or with %s=1 and -timeout 1h.\n", slowVariable)
 	status := m.Run()
 	if log := testFlag(inputLogFlag); log != "" {
@@ -84,16 +95,14 @@ func SlowPackage(m *testing.M, quick ...func(*testing.T)) {
 // Short reports whether a test should try fewer cases: in the first tier, and with -short.
 func Short() bool { return !slowWanted() || testing.Short() }
 
-// SeedRapid makes rapid.Check try the same few cases in every run of the first tier, unless the user
-// has set rapid's flags or variables. Call it before t.Parallel.
+// SeedRapid makes rapid.Check begin with seed 1, and try fewer cases in the first tier. The flags and
+// variables of rapid override both. Call it before t.Parallel.
 func SeedRapid() {
-	if slowWanted() {
-		return
-	}
-	if flagValue("rapid.seed") == "0" {
+	// rapid reads its variables before Go's cache takes note, so read them again in any case.
+	if os.Getenv("RAPID_SEED") == "" && flagValue("rapid.seed") == "0" {
 		setFlag("rapid.seed", "1")
 	}
-	if flagValue("rapid.checks") == "100" && !testing.Short() {
+	if os.Getenv("RAPID_CHECKS") == "" && flagValue("rapid.checks") == "100" && !slowWanted() && !testing.Short() {
 		setFlag("rapid.checks", "20") // as rapid does for -short
 	}
 }

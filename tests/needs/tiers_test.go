@@ -22,7 +22,7 @@ func goTest(slow, args string) (string, error) {
 }
 
 func TestWhichTestsRun(t *testing.T) {
-	passed := regexp.MustCompile(`(?m)^(?:--- PASS: Test|Benchmark)(\w+)(?: \(|$)`)
+	passed := regexp.MustCompile(`(?m)^(?:--- PASS: Test|Benchmark)(\w+)(?:-\d+)?[ \t]`)
 	for _, c := range []struct{ slow, args, run, says string }{
 		{"", "mixed", "Quick", "-run '^TestLong$', or with RAFTLOCK_SLOW=1"},
 		{"0", "mixed", "Quick", "short=true"},
@@ -34,7 +34,8 @@ func TestWhichTestsRun(t *testing.T) {
 		{"", "slow", "Quick", "RAFTLOCK_SLOW=1"},
 		{"1", "slow", "Quick Slow", ""},
 		{"", "slow -run Slow", "Slow", ""},
-		{"", "slow -run - -bench . -benchtime 1x", "Speed", ""},
+		{"", "slow -bench . -benchtime 1x", "Quick Speed", "after the setup"},
+		{"", "slow -list .", "", "TestSlow"},
 	} {
 		said, err := goTest(c.slow, c.args)
 		var run []string

@@ -74,7 +74,7 @@ SEARCH ?=
 search: programs $(PYTHON_DEV)/$(MADE) ## faults: look for unknown bugs with fresh seeds: virtual time and real processes
 	@failed=0; seed=$${RAFTLOCK_SEED:-$$(od -An -N5 -tu8 /dev/urandom | tr -d ' ')}; echo "RAFTLOCK_SEED=$$seed"; \
 	RAFTLOCK_SEED=$$seed $(PYTHON_DEV)/$(PYTEST)/test_chaos.py sdk/python/tests/test_hostile.py sdk/python/tests/test_promise.py::test_the_promise_holds >$(BIN)/search.log 2>&1 & python=$$!; \
-	RAFTLOCK_SEED=$$seed RAFTLOCK_SEARCH=$(SEARCH) RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
+	RAFTLOCK_SEED=$$seed RAPID_SEED=$$seed RAFTLOCK_SEARCH=$(SEARCH) RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
 		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)|$(DRAWING)' \
 		./agent/cluster/membership ./agent/cluster/roles ./consensus ./fsm ./lease ./link ./sdk/go ./sim ./tests/processes | grep -Ev '^ *(=== |--- PASS)' || failed=1; \
 	wait $$python || failed=1; cat $(BIN)/search.log; exit $$failed

@@ -6,11 +6,18 @@ import (
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
+var when string
+
 func TestMain(m *testing.M) {
 	needs.SlowPackage(m, TestQuick)
+	when = "after the setup"
 	m.Run()
 }
 
-func TestQuick(*testing.T)      {}
-func TestSlow(*testing.T)       {}
-func BenchmarkSpeed(*testing.B) {}
+func TestQuick(*testing.T) {}
+func TestSlow(*testing.T)  {}
+
+func BenchmarkSpeed(b *testing.B) {
+	needs.Long(b)
+	b.Log(when)
+}
