@@ -42,7 +42,7 @@ type answer struct {
 	Error  *struct{ Message string }
 }
 
-// Needed leaves the test to "make test-all", and leaves it out if this host has no Chromium.
+// Needed moves the test to the second tier, and leaves it out if this host has no Chromium.
 func Needed(t testing.TB) {
 	t.Helper()
 	needs.Long(t)

@@ -31,7 +31,7 @@ func TestJava(t *testing.T) {
 	p.expect(`Tests run: [1-9]`, maven("surefire:test")...)
 }
 
-// This needs no Maven and downloads nothing, so it is short enough for "make test". It also shows that
+// This needs no Maven and downloads nothing. It also shows that
 // the client compiles and runs without its optional dependencies.
 func TestJavaFromSource(t *testing.T) {
 	if exec.Command(filepath.Join(root, "tools", "host.sh"), "java").Run() != nil {

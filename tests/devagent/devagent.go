@@ -52,7 +52,7 @@ func build(root, out string, packages ...string) error {
 }
 
 // programsVariable names the directory with the programs of this tree. "make test" sets it, so
-// that they are linked once, and not for each package that runs them. It is "none" for the tests that
+// that they are linked once, and not for each package that runs them. It sets "none" for the tests that
 // Go caches, because their results would outlive a change to the programs.
 const programsVariable = "RAFTLOCK_PROGRAMS"
 

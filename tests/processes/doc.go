@@ -44,7 +44,8 @@
 //
 // # The long form
 //
-// An ordinary run tries everything a few times. These variables make it longer:
+// The tests are slow, so select them with -run, or set RAFTLOCK_SLOW=1. An ordinary run tries
+// everything a few times. These variables make it longer:
 //
 //	RAFTLOCK_TRIALS    how often each thing is tried: 50 in a long run, otherwise 1 to 5.
 //	                   Use -parallel 1 too, or the figures are those of two clusters that

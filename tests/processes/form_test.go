@@ -4,9 +4,6 @@ import (
 	"testing"
 	"time"
 
-	// This import is for the cache of go test. The test runs an agent that is built from
-	// this package, so a cached result must not be used after the package has changed.
-	_ "github.com/raftlock/raftlock/agent/daemon"
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
