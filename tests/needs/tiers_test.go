@@ -16,7 +16,7 @@ func TestMain(m *testing.M) {
 // goTest runs "go test -v" on a package in testdata. args begins with its name.
 func goTest(slow, args string) (string, error) {
 	cmd := exec.Command("go", strings.Fields("test -v -vet=off ./testdata/"+args)...)
-	cmd.Env = append(os.Environ(), slowVariable+"="+slow)
+	cmd.Env = append(os.Environ(), slowVariable+"="+slow, "RAFTLOCK_LEFT_OUT=") // a tool is missing on purpose
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
