@@ -43,6 +43,26 @@ public final class Waiter {
     System.exit(0);
   }
 
+  /** Tries until the job starts, because a new JVM on a busy host can miss the timeout of a try. */
+  private static void runJob(Client client, String name) {
+    CompletableFuture<Void> started = new CompletableFuture<>();
+    Runnable task =
+        () -> {
+          started.complete(null);
+          work(name);
+        };
+    var executor = new DefaultLockingTaskExecutor(new RaftLockProvider(client));
+    while (!started.isDone()) {
+      try {
+        executor.executeWithLock(task, new LockConfiguration(Instant.now(), name, NO_LIMIT, Duration.ZERO));
+      } catch (RaftLockException e) {
+        if (started.isDone() || !e.reason().equals("TIMEOUT")) {
+          throw e;
+        }
+      }
+    }
+  }
+
   private static Object outcome(Client client, Duration ttl, String name, Duration limit) {
     LockOptions options = new LockOptions().priority(name.contains("-in-") ? 0 : 3).metadata(Map.of("command", name));
     if (!limit.equals(NO_LIMIT) || name.equals("tryLock")) { // a try has a default, which a busy host could miss
@@ -114,11 +134,7 @@ public final class Waiter {
             registry.executeLocked(name, () -> work(name));
           }
         }
-        case "ShedLock" -> {
-          Runnable task = () -> work(name);
-          new DefaultLockingTaskExecutor(new RaftLockProvider(client))
-              .executeWithLock(task, new LockConfiguration(Instant.now(), name, NO_LIMIT, Duration.ZERO));
-        }
+        case "ShedLock" -> runJob(client, name);
         default -> throw new AssertionError(name);
       }
       return "ok";
