@@ -31,7 +31,6 @@ func TestDemo(t *testing.T) {
 	log, err := os.Create(runPath("demo.log"))
 	must(t, err)
 	defer func() { _ = log.Close() }()
-	program(agentProgram) // it is in the same directory as the CLI, where demo looks for it
 	demo := home.start(t, spawn{
 		path: program(toolProgram), args: []string{"demo", "--voters", "5", "--forwarders", "2", "--dir", dir}, log: log,
 	})

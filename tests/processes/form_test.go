@@ -15,7 +15,6 @@ func TestFreshAgentsFormOneCluster(t *testing.T) {
 	for range trials(t, 1) {
 		t.Run("nine", func(t *testing.T) {
 			c := newCluster(t, plan{agents: 9, expect: 5})
-			program(agentProgram)
 			began := clock()
 			for _, a := range c.agents {
 				a.start()
