@@ -415,6 +415,36 @@ func TestCheckers(t *testing.T) {
 	}
 }
 
+// A read shows a lease that ends before the holder deadline. Only a smaller TTL during the read explains that.
+func TestTTLChangesDuringARead(t *testing.T) {
+	const began, ttl = time.Second, 8 * time.Second
+	ann, bob := fsm.ID{1}, fsm.ID{2}
+	for _, c := range []struct {
+		name    string
+		session fsm.ID
+		at, to  time.Duration
+		wrong   bool
+	}{
+		{"smaller", ann, began, ttl / 4, false},
+		{"smaller before the read", ann, began - 1, ttl / 4, true},
+		{"smaller in another session", bob, began, ttl / 4, true},
+		{"the same", ann, began, ttl, true},
+		{"larger", ann, began, 2 * ttl, true},
+	} {
+		check := newLeaseCheck()
+		commit := func(at time.Duration, kind fsm.EventKind, ttl time.Duration) {
+			check.see(at, &committed{outcome: fsm.Outcome{Events: [][]fsm.Event{{{Kind: kind, Session: c.session, TTLNanos: uint64(ttl)}}}}})
+		}
+		commit(0, fsm.EventOpened, ttl)
+		check.see(0, told{&fakeHold{"ann", "x", 1}})
+		commit(c.at, fsm.EventTTL, c.to)
+		found := check.see(2*began, read{lock: "x", token: 1, session: ann, began: began, believed: ttl, until: ttl / 2})
+		if (found != "") != c.wrong {
+			t.Errorf("%s: the checker says %q, want an error: %v", c.name, found, c.wrong)
+		}
+	}
+}
+
 // TestCheckersAreDocumented compares the table of sim/README.md with the code.
 func TestCheckersAreDocumented(t *testing.T) {
 	page, err := os.ReadFile("README.md")

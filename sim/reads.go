@@ -28,9 +28,9 @@ func (c *Cluster) Get(ctx context.Context, m *Member, lock string) error {
 		// only if the leader has not changed during the read. If several share the lock, it
 		// is the lease of one of them.
 		if l.GetHolder().GetMode() == command.Mode_MODE_EXCLUSIVE && leader != nil && leader == c.Leader() && l.LeaseLeftNanos != nil {
-			r.believed = believed[r.token]
+			r.session, r.believed = fsm.ID(l.Holder.Session), believed[r.token]
 			if *l.LeaseLeftNanos == 0 {
-				r.passed, r.over = c.passedDeadline(fsm.ID(l.Holder.Session))
+				r.passed, r.over = c.passedDeadline(r.session)
 			}
 			r.until = leader.Host.True(leader.Host.Clock()() + time.Duration(*l.LeaseLeftNanos))
 		}
