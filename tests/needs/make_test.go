@@ -176,7 +176,7 @@ esac`)
 func TestEachTierRunsItsTests(t *testing.T) {
 	c := newClone(t)
 	c.fakeTiers(`printf 'ok  \t%s\n' "programs=${RAFTLOCK_PROGRAMS##*/} seeds=$RAFTLOCK_SEED$RAPID_SEED slow=$RAFTLOCK_SLOW $*" |
-		sed -E 's/ -(vet=off|(timeout|p) [^ ]+|skip [^ ]*Fire[^ ]*)//g'`)
+		sed -E 's/ -(vet=off|(timeout|p|parallel) [^ ]+|skip [^ ]*Fire[^ ]*)//g'`)
 	first := []string{
 		"programs=none seeds=11 slow=0 test ./a ./sim/new ./slower\n",
 		"programs=none seeds=11 slow=0 test ./sim\n",
@@ -186,7 +186,7 @@ func TestEachTierRunsItsTests(t *testing.T) {
 		"programs=bin seeds=11 slow=1 test -count=1 ./sim\n",
 		"slow=1 test -count=1 ./slow ./slow/below\n",
 		"slow=1 test -count=1 ./a ./sim/new ./slower\n",
-		"test -count=1 -run ^TestPlannedRestartsPauseLittle$ ./tests/processes\n",
+		"test -count=1 -run ^Test(PlannedRestartsPauseLittle|AlertForBlockedUDP|AlertsFor(Firewalls|DisksDrainsAndNoQuorum|StrayHostsButNotForRestarts))$ ./tests/processes\n",
 	}
 	for _, try := range []struct{ args, want []string }{
 		{[]string{"test"}, first},

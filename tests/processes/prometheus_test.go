@@ -33,6 +33,9 @@ var ruleDuration = regexp.MustCompile(`(for: |\[)(\d+[smh])\b`)
 
 // startPrometheus starts a Prometheus whose rules run faster by a factor. All agents are in one job,
 // and the label instance has their names.
+//
+// A scrape times out after its interval of a second, which is too short beside the other slow packages. So add
+// a test that calls this to those that tools/test.sh runs alone.
 func startPrometheus(t *testing.T, faster time.Duration, agents ...*agent) *prometheus {
 	t.Helper()
 	needs.Programs(t, "prometheus")
