@@ -76,6 +76,8 @@ func TestFieldsReachGo(t *testing.T) {
 			return text(client.List(ctx, raftlock.Filter{}))
 		case *api.StatusResponse:
 			return text(client.Status(ctx))
+		case *api.CheckTokenResponse:
+			return text(client.CheckToken(ctx, "x", 1))
 		}
 		for change := range client.Watch(ctx, raftlock.WatchFilter{After: "1-0"}) {
 			seen += text(change, nil)
@@ -87,7 +89,7 @@ func TestFieldsReachGo(t *testing.T) {
 		"no call takes an index":                              {"GetResponse.index"},
 		"WithPeople gives each holder's LeaseLeft":            {"LockInfo.lease_left_nanos"},
 		"Node.Slow has the verdict on these times":            {"Node.cpu_delay_nanos", "Node.disk_delay_nanos"},
-	}, responses()...)
+	}, append(responses(), &api.CheckTokenResponse{})...)
 }
 
 func responses() []proto.Message {
@@ -112,6 +114,10 @@ func (a *fixedAgent) List(context.Context, *api.ListRequest) (*api.ListResponse,
 
 func (a *fixedAgent) Status(context.Context, *api.StatusRequest) (*api.StatusResponse, error) {
 	return (*a.response.Load()).(*api.StatusResponse), nil
+}
+
+func (a *fixedAgent) CheckToken(context.Context, *api.CheckTokenRequest) (*api.CheckTokenResponse, error) {
+	return (*a.response.Load()).(*api.CheckTokenResponse), nil
 }
 
 func (a *fixedAgent) Watch(_ *api.WatchRequest, stream grpc.ServerStreamingServer[api.WatchResponse]) error {
