@@ -6,9 +6,10 @@ MODULES := . tools deploy/schematest bench/others
 # checks them whole.
 ADAPTERS := sdk/go/guard/sqltest sdk/go/kubelock
 
+# "make sim" leaves generated Go files in bin.
 .PHONY: lint-format
 lint-format:
-	@bad=$$(gofmt -l */); if [[ -n "$$bad" ]]; then echo 'not formatted (gofmt -w mends it):'; echo "$$bad"; exit 1; fi
+	@bad=$$(gofmt -l */ | sed '/^bin\//d'); if [[ -n "$$bad" ]]; then echo 'not formatted (gofmt -w mends it):'; echo "$$bad"; exit 1; fi
 
 .PHONY: lint-vet
 lint-vet:
