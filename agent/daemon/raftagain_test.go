@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/raftlock/raftlock/agent/cluster/replica"
 )
 
 // The Raft server of an agent can be stopped and started while the agent runs, as often as the
@@ -28,24 +30,33 @@ func TestRaftServerStartsAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	server := d.agent.Raft()
+	// restart stops the server, calls meanwhile, and returns the error of the start. If a heartbeat
+	// is answered during the stop, the agent can start a new server first. That one is stopped too.
+	restart := func(meanwhile func() error) error {
+		for {
+			old := server.Node()
+			if err := errors.Join(server.Stop(), meanwhile(), ctx.Err()); err != nil {
+				t.Fatalf("without a Raft server: %v", err)
+			}
+			err := server.Start(d.agent.ClusterID())
+			if now := server.Node(); !errors.Is(err, replica.ErrRunning) || now == nil || now == old {
+				return err
+			}
+		}
+	}
 	for _, name := range []string{"y", "z"} {
-		if err := server.Stop(); err != nil {
-			t.Fatal(err)
-		}
-		if err := d.agent.Progress(ctx); err != nil {
-			t.Errorf("without a Raft server: %v", err)
-		}
-		if err := server.Start(d.agent.ClusterID()); err != nil {
+		if err := restart(func() error { return d.agent.Progress(ctx) }); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := s.Lock(ctx, name); err != nil || !held.Valid() {
 			t.Fatalf("lock %s: %v; the first one is held: %t", name, err, held.Valid())
 		}
 	}
-	if err := errors.Join(s.Close(ctx), server.Stop(), os.Remove(filepath.Join(o.DataDir, "raft", "raft.db"))); err != nil {
+	if err := s.Close(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := server.Start(d.agent.ClusterID()); !errors.Is(err, ErrIncomplete) {
+	err = restart(func() error { return os.RemoveAll(filepath.Join(o.DataDir, "raft", "raft.db")) })
+	if !errors.Is(err, ErrIncomplete) {
 		t.Errorf("start without the log: %v", err)
 	}
 	stop()
