@@ -12,8 +12,10 @@ func TestStoryDrainAmongVerySlowDisks(t *testing.T) {
 	story(t, func(c *Cluster) {
 		leader, term, others := c.settledLeader()
 		a := c.open(c.Forwarders[0], "a", 10*time.Second)
+		// A follower answers no heartbeat while it writes, and its last answer can be 150 ms old by
+		// then. So a write of 600 ms can outlast the leader's lease of 750 ms.
 		for i, m := range c.Voters {
-			m.Host.Disk.SetDelay(time.Duration(550+50*i) * time.Millisecond)
+			m.Host.Disk.SetDelay(time.Duration(550+15*i) * time.Millisecond)
 		}
 		time.Sleep(15 * time.Second)
 		c.drain(leader)
