@@ -50,6 +50,21 @@ func start(t *testing.T, o Options) (stop func()) {
 	}
 }
 
+// whenReached returns a function that waits until the agent's first heartbeat is answered. A grant
+// can overtake that answer, and until then the agent reports that it has no leader.
+func whenReached(t *testing.T, o *Options) (wait func()) {
+	reached := make(chan struct{})
+	o.Reached = func() { close(reached) }
+	return func() {
+		t.Helper()
+		select {
+		case <-reached:
+		case <-within(t).Done():
+			t.Fatal("no leader")
+		}
+	}
+}
+
 func within(t *testing.T) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

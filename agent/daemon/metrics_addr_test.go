@@ -57,11 +57,13 @@ func TestMetricsAddrShowsNoLocks(t *testing.T) {
 	t.Cleanup(func() { _ = tel.Shutdown(context.Background()) })
 	o.Telemetry, o.MetricsAddr = tel, "127.0.0.1:0"
 	o.HTTP, o.HTTPWrites = "127.0.0.1:0", true
+	waitForLeader := whenReached(t, &o)
 	d, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
 	}
 	runUntilCleanup(t, d.Run)
+	waitForLeader()
 	s := openSession(ctx, t, o)
 	defer func() { _ = s.Close(ctx) }()
 	if _, err := s.Lock(ctx, "payroll"); err != nil {

@@ -112,7 +112,9 @@ func TestMetricsMove(t *testing.T) {
 	defer func() { _ = tel.Shutdown(context.Background()) }()
 	o.Telemetry = tel
 	ctx := within(t)
+	waitForLeader := whenReached(t, &o)
 	defer start(t, o)()
+	waitForLeader()
 	a := openSession(ctx, t, o, raftlock.WithTTL(5*time.Second))
 	b := openSession(ctx, t, o)
 	was := scrape(t, o.Socket)

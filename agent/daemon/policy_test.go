@@ -37,20 +37,14 @@ func underPolicy(t *testing.T, text string) *ruled {
 	o.HTTP, o.HTTPWrites = "127.0.0.1:0", true
 	o.PolicyFile = filepath.Join(t.TempDir(), "policy.yaml")
 	write(t, o.PolicyFile, policyOf(text))
-	reached := make(chan struct{})
-	o.Reached = func() { close(reached) }
+	waitForLeader := whenReached(t, &o)
 	d, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
 	}
 	runUntilCleanup(t, d.Run)
-	r := &ruled{d, t, within(t), o}
-	select {
-	case <-reached:
-	case <-r.ctx.Done():
-		t.Fatal("no leader")
-	}
-	return r
+	waitForLeader()
+	return &ruled{d, t, within(t), o}
 }
 
 func policyOf(text string) string {
