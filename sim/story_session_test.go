@@ -44,6 +44,34 @@ func TestStoryOpenAnswerLost(t *testing.T) {
 	})
 }
 
+// A session expires before its application hears that it is open. The SDK opens one with a new id,
+// and the checkers must follow that one.
+func TestStorySessionExpiresWhileItOpens(t *testing.T) {
+	story(t, func(c *Cluster) {
+		const ttl = 10 * time.Second
+		a := c.StartApp(c.Forwarders[0], "a")
+		c.W.OnFrame(func(f *Frame) Action {
+			switch f.Key() {
+			case "link-down/proposed " + f.From + "->f1 #1":
+				return RestartTo
+			case "a-down/attached f1->app@f1 #1": // the restarted agent says that the session exists
+				a.Stop()
+				time.AfterFunc(2*ttl, a.Continue)
+			}
+			return Deliver
+		})
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		a.owned.Go(func() { c.Checks.surveyUntil(ctx) })
+		c.must("open", a.Open(ctx, ttl))
+		held := c.lock(a, "x")
+		time.Sleep(2 * ttl)
+		if c.Checks.Count("opened") != 2 || c.sessions() != 1 || !held.Valid() {
+			c.Fatal("opened %d, %d sessions left; x is held: %t", c.Checks.Count("opened"), c.sessions(), held.Valid())
+		}
+	})
+}
+
 // The end of a session and a resume race with each other. The one that comes first in the
 // log wins, and the other has no effect.
 func TestStoryEndRacesResume(t *testing.T) {
