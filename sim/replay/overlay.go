@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,11 +15,7 @@ import (
 // writeOverlay writes changed copies of some files of the Go source tree into dir, and of
 // the files that the mutants change (tests/mutant). It also writes the file that "go
 // build -overlay" needs, and returns the path of that file.
-func writeOverlay(ctx context.Context, dir string) (string, error) {
-	goroot, err := goSays(ctx, "env", "GOROOT")
-	if err != nil {
-		return "", err
-	}
+func writeOverlay(ctx context.Context, goroot, dir string) (string, error) {
 	src := filepath.Join(goroot, "src")
 	changed, err := change(src)
 	if err != nil {
@@ -40,6 +37,24 @@ func writeOverlay(ctx context.Context, dir string) (string, error) {
 		files[filepath.Join(src, file)] = text
 	}
 	return mutant.WriteOverlay(dir, files)
+}
+
+// findGo returns Go's directory. If the go command has downloaded it into the module cache, where it
+// refuses an overlay, this is a link in dir instead.
+func findGo(ctx context.Context, dir string) (string, error) {
+	said, err := goSays(ctx, "env", "GOROOT", "GOMODCACHE")
+	if err != nil {
+		return "", err
+	}
+	goroot, cache, _ := strings.Cut(said, "\n")
+	if !strings.HasPrefix(goroot, cache+string(filepath.Separator)) {
+		return goroot, nil
+	}
+	link := filepath.Join(dir, "_goroot")
+	if err := errors.Join(os.MkdirAll(dir, 0o755), os.RemoveAll(link), os.Symlink(goroot, link)); err != nil {
+		return "", err
+	}
+	return link, nil
 }
 
 // goSays returns what the go command prints.

@@ -28,16 +28,20 @@ func build(ctx context.Context, dir string) (program, error) {
 	if err != nil {
 		return program{}, err
 	}
+	goroot, err := findGo(ctx, dir)
+	if err != nil {
+		return program{}, fmt.Errorf("find Go's directory: %w", err)
+	}
 	// The underscore hides these Go files from "go vet ./...".
-	overlay, err := writeOverlay(ctx, filepath.Join(dir, "_overlay"))
+	overlay, err := writeOverlay(ctx, goroot, filepath.Join(dir, "_overlay"))
 	if err != nil {
 		return program{}, fmt.Errorf("change the Go runtime and the product: %w", err)
 	}
 	p := program{dir: dir, path: filepath.Join(dir, "sim.test")}
-	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-trimpath", "-overlay", overlay,
+	cmd := exec.CommandContext(ctx, filepath.Join(goroot, "bin", "go"), "test", "-c", "-vet=off", "-trimpath", "-overlay", overlay,
 		"-o", p.path, "github.com/raftlock/raftlock/sim")
 	// With cgo, the runtime would start one more thread.
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOROOT="+goroot, "GOTOOLCHAIN=local")
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 	if err := cmd.Run(); err != nil {
 		return program{}, fmt.Errorf("build the simulator: %w", err)

@@ -13,7 +13,11 @@ import (
 
 // In another Go release, the texts that the patches replace may be different.
 func TestOverlayFitsThisGo(t *testing.T) {
-	if _, err := writeOverlay(t.Context(), t.TempDir()); err != nil {
+	goroot, err := findGo(t.Context(), t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := writeOverlay(t.Context(), goroot, t.TempDir()); err != nil {
 		t.Fatal(err)
 	}
 }
