@@ -124,9 +124,7 @@ KINDS = {
 }
 
 
-@pytest.mark.parametrize(
-    "seed", [SEEDS[0], *(pytest.param(seed, marks=pytest.mark.slow) for seed in SEEDS[1:10])]
-)
+@pytest.mark.parametrize("seed", SEEDS[:10])
 @pytest.mark.parametrize("kind", KINDS)
 def test_no_caller_speaks_for_the_hold_of_another(agent, kind, seed):
     rand, name = random.Random(seed), f"model/{kind}/{seed}"

@@ -206,7 +206,6 @@ def test_sockets_are_searched(monkeypatch, tmp_path):
     assert _socket.socket_path("/given") == "/given"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("sig", [signal.SIGTERM, signal.SIGKILL])
 def test_holds_outlive_agents(own_agent, sig):
     """While the agent restarts, a holder keeps its lock, and a waiter and a reader continue to wait."""
@@ -260,7 +259,6 @@ held = client.lock("quiet", timeout=30)
 """
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "end", ["", "sys.exit(3)", "1 / 0", "client.close(); client.close()", "held.release()"]
 )
@@ -294,7 +292,6 @@ client.lock("crowded", timeout=30).release()
 """
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("left", "fail"), [(0, 2), (1, 2), (2, 1)])
 def test_too_many_open_files_are_waited_for(agent, left, fail):
     """A read needs two file descriptors, a session three."""
@@ -311,7 +308,6 @@ raftlock.Client(sys.argv[1]).lock("int")
 """
 
 
-@pytest.mark.slow
 def test_interrupt_leaves_nothing_behind(agent, client):
     with client.lock("int", timeout=30):
         waiter = script(WAITER, agent.socket)
@@ -322,7 +318,6 @@ def test_interrupt_leaves_nothing_behind(agent, client):
         eventually(lambda: client.get("int").waiters == 0)
 
 
-@pytest.mark.slow
 def test_forgotten_clients_end_their_sessions(agent, client):
     """If a client holds no lock and is garbage-collected, its session ends."""
     eventually(lambda: client.status().sessions == 0)  # those of the tests before have ended

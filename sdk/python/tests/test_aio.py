@@ -125,7 +125,6 @@ async def test_a_block_that_takes_too_long_is_cancelled(aio, client):
     await eventually(lambda: not client.get("long-aio").held)
 
 
-@pytest.mark.slow
 @task
 async def test_a_cancelled_block_stays_cancelled(aio, client):
     """Other code cancels the task, with or without a loss of the lock."""

@@ -208,7 +208,6 @@ def run(text, agent):
     return out.splitlines()
 
 
-@pytest.mark.slow
 def test_forked_child_does_nothing(agent):
     assert run(PARENT, agent) == ["child: had a lock of its own", "parent: held all the time"]
 
@@ -217,12 +216,10 @@ def test_unused_client_works_in_the_child(agent):
     assert run(UNUSED, agent) == ["child True", "parent True"]
 
 
-@pytest.mark.slow
 def test_workers_that_fork_first(agent):
     assert run(POOL, agent) == ["6"]
 
 
-@pytest.mark.slow
 def test_fork_while_threads_are_busy(agent):
     """If another thread has a mutex during the fork, the child must not wait for it."""
     assert run(FORK_UNDER_LOAD, agent) == ["held"]

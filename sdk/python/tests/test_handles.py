@@ -273,7 +273,6 @@ if len(sys.argv) == 2:
 """
 
 
-@pytest.mark.slow
 def test_a_program_that_closes_before_exec_gets_its_lock_again(agent):
     assert outputs(script(RESTARTS, agent.socket)) == ("True\nTrue\n", "")
 

@@ -186,7 +186,6 @@ def spoilt(said: bytes, rng: random.Random) -> bytes:
     return bytes(rng.choice([text, text, text[:at], text + text[at:], rng.randbytes(at)]))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", [*SEEDS[:3], 9195885500534])
 def test_an_agent_that_speaks_nonsense(seed, tmp_path):
     path = str(tmp_path / "agent.sock")
@@ -215,7 +214,6 @@ NOISE = random.Random(1).randbytes(4096)
 HTTP2 = b"\0\0\0\4\0\0\0\0\0"  # empty settings, with which a server begins
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "says",
     [

@@ -531,7 +531,6 @@ def test_each_of_several_locks_is_given_back_once():
             assert (sent["release"], sent["cancel"]) == (3, 0)
 
 
-@pytest.mark.slow
 def test_more_locks_than_may_be_unanswered():
     with story() as c, c.lock_all([str(n) for n in range(UNANSWERED_MAX + 1)]) as locks:
         assert locks.valid()

@@ -41,7 +41,6 @@ def test_it_is_typed():
     assert f'version = "{metadata.version("raftlock")}"' in (HERE / "pyproject.toml").read_text()
 
 
-@pytest.mark.slow
 def test_sdist_and_wheel(tmp_path):
     """The wheel that is built from the source distribution has every file, and the licence."""
 

@@ -227,7 +227,6 @@ MUTANTS = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", MUTANTS)
 def test_the_search_notices_a_missing_rule(name, monkeypatch):
     method, old, new = MUTANTS[name]

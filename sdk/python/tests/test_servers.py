@@ -38,7 +38,6 @@ IMPORTS = "import sys, threading, time, raftlock\n"
 PATCH = "from gevent import monkey; monkey.patch_all()\n"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("first", ["gevent", "raftlock"])
 def test_gevent(agent, first):
     """It also works if raftlock is imported before gevent replaces Python's threads."""
@@ -77,7 +76,6 @@ def request(path):
         connection.close()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("worker", ["sync", "gthread", "gevent"])
 def test_gunicorn(agent, tmp_path, monkeypatch, worker):
     """The master process takes a lock at import, and then forks the workers."""
@@ -110,7 +108,6 @@ with grpc.insecure_channel("unix:" + sys.argv[1]) as channel:
 """
 
 
-@pytest.mark.slow
 def test_another_library_used_grpc_before_the_fork(agent, monkeypatch):
     monkeypatch.setenv("GRPC_ENABLE_FORK_SUPPORT", "0")
     assert outputs(script(ANOTHER_LIBRARY, agent.socket))[0] == "True\n"

@@ -200,7 +200,6 @@ def test_an_older_agent_is_named(served, ask):
     asyncio.run(main())
 
 
-@pytest.mark.slow
 def test_beats_are_sent_by_the_clock(served):
     """Each heartbeat has the time at which it was sent. On a busy host it may be sent late."""
     with raftlock.Client(served.path, ttl=3.6) as client, client.lock("a", timeout=30):
@@ -236,7 +235,6 @@ def test_stream_bound_is_lost_before_the_stream_is_closed(served, monkeypatch):
             held.release()
 
 
-@pytest.mark.slow
 def test_the_event_follows_the_loss(served):
     """The event is set even if no method of the handle is called and the agent is gone."""
     with raftlock.Client(served.path, ttl=2) as client:

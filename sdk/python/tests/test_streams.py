@@ -403,7 +403,6 @@ def test_stream_broken_at_every_message(kind):
     assert at > 15
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mix", range(8))
 def test_stream_broken_twice(mix):
     """The second break happens while the client recovers from the first."""

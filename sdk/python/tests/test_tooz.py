@@ -167,7 +167,6 @@ def test_break_needs_a_policy(coordinator):
         assert lock.acquired
 
 
-@pytest.mark.slow
 def test_break(tmp_path, monkeypatch, request):
     policy = tmp_path / "policy.yaml"
     policy.write_text("rules:\n- who: anyone\n  may: [take, read, force-release]\n")

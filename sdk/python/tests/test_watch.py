@@ -68,7 +68,6 @@ def test_a_watch_waits_no_longer_than_its_timeout(served):  # noqa: F811
     assert 0 < wait.seconds <= 0.9
 
 
-@pytest.mark.slow
 def test_a_watch_without_a_leader(served):  # noqa: F811
     served.changes, served.refusal = [[] for _ in range(100)], refusal("NO_LEADER", "no")
     with raftlock.Client(served.path) as client, pytest.raises(raftlock.NoLeaderError):
@@ -89,7 +88,6 @@ def test_a_watch_that_cannot_work():
         next(client.watch())
 
 
-@pytest.mark.slow
 def test_watch(client):
     changes = client.watch(prefix="watched/", timeout=60)
     with client.lock("watched/a", timeout=30) as held:
@@ -171,7 +169,6 @@ def test_requests_to_the_holder(client):
     assert not client.check_token("asked/a", token)
 
 
-@pytest.mark.slow
 def test_holders_have_a_time_to_leave(client):
     assert client.ask_release_within("asked/b", 30)  # nobody holds it
     held = client.lock("asked/b", timeout=30)
@@ -233,7 +230,6 @@ def test_a_lock_without_a_session_and_another_clock(agent):
             assert 0 < held.deadline - client._clock() / SECOND < 5
 
 
-@pytest.mark.slow
 def test_force_release(client, tmp_path, monkeypatch):
     """The host's policy has to allow it."""
     with client.lock("forced", timeout=30), pytest.raises(raftlock.DeniedError) as err:
@@ -282,7 +278,6 @@ def test_election(client):
     observed.close()
 
 
-@pytest.mark.slow
 @task
 async def test_kinds_in_a_task(aio, client):
     async with aio.lock("aio-kinds", shared=True, timeout=30) as held:
