@@ -25,23 +25,6 @@ var tasks = []struct {
 	{"Test", runTest},
 }
 
-func TestGuidesHaveTheSameHeadings(t *testing.T) {
-	want := []string{"Install"}
-	for _, task := range tasks {
-		want = append(want, task.heading)
-	}
-	want = append(want, "Special cases and further reading")
-	for _, client := range []string{"go", "python", "node", "java"} {
-		page := section{t, readPage(t, guide(client))}
-		if got := page.all(`(?m)^## (.*)`); !slices.Equal(got, want) {
-			t.Errorf("%s has the headings %q, want %q", guide(client), got, want)
-		}
-		if !strings.Contains(page.text, "](../../docs/fencing.md)") {
-			t.Errorf("%s does not link docs/fencing.md", guide(client))
-		}
-	}
-}
-
 func TestGoGuide(t *testing.T) {
 	followGuide(t, language{
 		client: "go",

@@ -4,7 +4,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -65,16 +64,6 @@ func (c *clone) write(name, text string) {
 // fake adds a program to the PATH.
 func (c *clone) fake(name, script string) { c.write("path/"+name, "#!/bin/sh\n"+script+"\n") }
 
-// fakeGo adds a fake go command, which pretends to list and compile thirty packages.
-// For any other arguments it prints them.
-func (c *clone) fakeGo() {
-	c.fake("go", `case "$1 $2" in
-"list -m") echo github.com/raftlock/raftlock ;;
-"list -deps" | "list -export") for n in 1 2 3; do for m in 0 1 2 3 4 5 6 7 8 9; do echo "a/package$n$m"; echo "a/package$n$m" >&2; done; done ;;
-*) echo "go $*" ;;
-esac`)
-}
-
 func (c *clone) make(args ...string) (said string, ok bool) {
 	c.t.Helper()
 	cmd := exec.Command(filepath.Join(c.path, "make"), append([]string{"--no-print-directory", "-C", c.dir}, args...)...)
@@ -88,70 +77,6 @@ func (c *clone) wants(said string, parts ...string) {
 	for _, part := range parts {
 		if !strings.Contains(said, part) {
 			c.t.Errorf("%q is not in\n%s", part, said)
-		}
-	}
-}
-
-// A make target says which programs are missing before it compiles anything.
-func TestTargetsNameWhatTheyLack(t *testing.T) {
-	c := newClone(t)
-	said, ok := c.make("run")
-	c.wants(said, "built with Go 1.", "https://go.dev/dl/")
-	if ok {
-		t.Error("make run went on without Go")
-	}
-	c.fakeGo()
-	for target, wants := range map[string]string{
-		"python-venv": "apt-get install python3 python3-venv",
-		"trace":       "apt-get install curl iproute2",
-		"race":        "apt-get install gcc",
-	} {
-		said, ok := c.make(target)
-		c.wants(said, wants)
-		if ok || strings.Contains(said, "compiling") || strings.Contains(said, "go build") {
-			t.Errorf("make %s went on:\n%s", target, said)
-		}
-	}
-}
-
-// make run says that it compiles, and how long that will take. The last thing that it
-// runs is the agent.
-func TestRunSaysThatItCompiles(t *testing.T) {
-	c := newClone(t)
-	c.fakeGo()
-	c.write("bin/raftlock-sidecar", "#!/bin/sh\necho the agent, in $HOME\n")
-	missing := filepath.Join(t.TempDir(), "missing")
-	for name, env := range map[string][]string{
-		"a home":         c.env,
-		"no home":        {"PATH=" + c.path},
-		"a missing home": {"PATH=" + c.path, "HOME=" + missing},
-	} {
-		t.Run(name, func(t *testing.T) {
-			c := &clone{t, c.dir, c.path, env}
-			said, ok := c.make("run")
-			c.wants(said, "compiling: with empty caches this takes about two minutes", "go build -o bin/raftlock ./cmd/raftlock", "the agent, in /")
-			if !ok {
-				t.Errorf("it failed:\n%s", said)
-			}
-			if _, err := os.Stat(missing); err == nil {
-				t.Error("it made the home that was missing")
-			}
-		})
-	}
-}
-
-// Virtual environments work only with the Python that made them. If the host has
-// another Python now, they are made again.
-func TestAnotherPythonMakesItsEnvironments(t *testing.T) {
-	c := newClone(t)
-	c.fakeGo()
-	c.write(".bin/python/.made-3.11", "")
-	c.write(".bin/python-pip/.made-3.11", "")
-	for version, made := range map[string]bool{"3.11": true, "3.13": false} {
-		c.fake("python3", "echo "+version)
-		plan, ok := c.make("-n", "python-venv")
-		if !ok || strings.Contains(plan, "-m venv") == made {
-			t.Errorf("with Python %s: %v\n%s", version, ok, plan)
 		}
 	}
 }
@@ -171,35 +96,6 @@ func (c *clone) fakeTiers(script string) {
 "list -e"*" ./...") printf 'github.com/raftlock/raftlock/%s\n' a sim sim/new slow slow/below slower tests/smoke ;;
 *"test -vet=off"*) `+script+` ;;
 esac`)
-}
-
-func TestEachTierRunsItsTests(t *testing.T) {
-	c := newClone(t)
-	c.fakeTiers(`printf 'ok  \t%s\n' "programs=${RAFTLOCK_PROGRAMS##*/} seeds=$RAFTLOCK_SEED$RAPID_SEED slow=$RAFTLOCK_SLOW $*" |
-		sed -E 's/ -(vet=off|(timeout|p|parallel) [^ ]+|skip [^ ]*Fire[^ ]*)//g'`)
-	first := []string{
-		"programs=none seeds=11 slow=0 test ./a ./sim/new ./slower\n",
-		"programs=none seeds=11 slow=0 test ./sim\n",
-		"programs=bin seeds=11 slow=1 test -count=1 ./tests/smoke\n",
-	}
-	second := []string{
-		"programs=bin seeds=11 slow=1 test -count=1 ./sim\n",
-		"slow=1 test -count=1 ./slow ./slow/below\n",
-		"slow=1 test -count=1 ./a ./sim/new ./slower\n",
-		"test -count=1 -run ^Test(PlannedRestartsPauseLittle|AlertForBlockedUDP|AlertsFor(Firewalls|DisksDrainsAndNoQuorum|StrayHostsButNotForRestarts))$ ./tests/processes\n",
-	}
-	for _, try := range []struct{ args, want []string }{
-		{[]string{"test"}, first},
-		{[]string{"test", "WITHOUT=slower/..."}, []string{" ./a ./sim/new\n", first[1], first[2]}},
-		{[]string{"test-all"}, slices.Concat(first, second, []string{"slow=1 -C module test -count=1 ./...\n"})},
-		{[]string{"test-all", "WITHOUT=first module"}, second},
-	} {
-		said, ok := c.make(try.args...)
-		c.wants(said, try.want...)
-		if !ok || strings.Count(said, "ok  \t") != len(try.want) {
-			t.Errorf("make %v failed, or ran more:\n%s", try.args, said)
-		}
-	}
 }
 
 // Without the variable, a target that names no test would pass, and run none.

@@ -27,7 +27,7 @@ race-packages: host-race programs python-venv
 
 .PHONY: race
 race: race-packages ## check: run the tests of packages with goroutines under the race detector, with -short
-	$(RACE_SIM) -skip '^TestSpeedOfAgents$$' ./sim/... ./tests/processes/... # it measures speed
+	$(RACE_SIM) ./sim/... ./tests/processes/...
 
 # The simulator's other stories take a quarter of an hour under the race detector.
 RACE_STORIES := TestSeed|TestStory(DisksAreFull|DrainedLeaderIsReplaced|ForgottenConnections|MinimumTimeChangesWhileLinksBreak|SlowLeaderWhoseTransferFails|TransferLeader|VotersMove)
