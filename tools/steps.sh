@@ -44,6 +44,8 @@ mkdir -p "$logs" || exit
 minutes() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
 
 # run NAME sets result. A step is a job of its own, so that Ctrl-C and its time limit end all its processes.
+# One package's tests get half of that limit. So even if they start late, Go names a test that hangs, and
+# prints its stacks, before the step is killed.
 run() {
 	local why status left_out=$logs/$1.left-out
 	# shellcheck disable=SC2086 # a list of checks
@@ -55,7 +57,7 @@ run() {
 	esac
 	rm -f "$left_out"
 	set -m
-	RAFTLOCK_LEFT_OUT=$left_out timeout --kill-after=30s "${limits[$1]}m" bash -c "${commands[$1]}" </dev/null > >(tee "$logs/$1.log") 2>&1 &
+	TEST_TIMEOUT=$((limits[$1] * 30))s RAFTLOCK_LEFT_OUT=$left_out timeout --kill-after=30s "${limits[$1]}m" bash -c "${commands[$1]}" </dev/null > >(tee "$logs/$1.log") 2>&1 &
 	job=$!
 	set +m
 	wait "$job"
@@ -83,6 +85,8 @@ print_report() {
 			grep -a -m3 -E 'seed [0-9]+(: |, after )' "$logs/$name.log" # with -v, a simulation says why long before FAIL
 			grep -a -m3 '^FAIL.' "$logs/$name.log"
 			grep -a -m3 -A10 -E '^(--- FAIL|panic: |fatal error: |goleak: )' "$logs/$name.log" | grep -av '^ok  '
+			grep -a -m1 -A12 '^Fatal Python error: ' "$logs/$name.log"
+			sed -n '/^WARNING: DATA RACE/,${/^Goroutine /q;p}' "$logs/$name.log" # the stacks of both accesses
 			tail -n 4 "$logs/$name.log"
 		} | cut -c1-240
 	done

@@ -20,7 +20,7 @@ func newClone(t *testing.T) *clone {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "my clone")
 	c := &clone{t: t, dir: dir, path: filepath.Join(dir, "path")}
-	for _, name := range []string{"Makefile", "go.mod", "tools/host.sh", "tools/compile.sh", "tools/test.sh", "sdk/python/pyproject.toml",
+	for _, name := range []string{"Makefile", "go.mod", "tools/host.sh", "tools/compile.sh", "tools/steps.sh", "tools/test.sh", "sdk/python/pyproject.toml",
 		"sdk/python/requirements/dev.txt", "sdk/python/requirements/oldest.txt"} {
 		text, err := os.ReadFile(filepath.Join("../..", name))
 		if err != nil {
@@ -34,7 +34,7 @@ func newClone(t *testing.T) *clone {
 	if err := os.MkdirAll(filepath.Join(dir, "sdk/python/src"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"bash", "sh", "make", "awk", "cat", "dirname", "env", "find", "grep", "mkdir", "nice", "nproc", "rm", "sed", "sort", "tee", "touch", "true", "wc"} {
+	for _, name := range []string{"bash", "sh", "make", "awk", "cat", "dirname", "env", "find", "grep", "mkdir", "nice", "nproc", "rm", "sed", "sort", "tee", "timeout", "touch", "true", "wc"} {
 		real, err := exec.LookPath(name)
 		if err != nil {
 			t.Fatal(err)
