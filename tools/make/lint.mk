@@ -11,16 +11,26 @@ ADAPTERS := sdk/go/guard/sqltest sdk/go/kubelock
 lint-format:
 	@bad=$$(gofmt -l */ | sed '/^bin\//d'); if [[ -n "$$bad" ]]; then echo 'not formatted (gofmt -w mends it):'; echo "$$bad"; exit 1; fi
 
+# These tags only add tests. The tag stepwise changes the product's packages, so it has a pass of its own.
+# Otherwise everything that imports them would be compiled twice.
+TEST_TAGS := adapters,docker,kubernetes,release,schemathesis,site
+STEPWISE   = $$(grep -rl --include=stepwise.go '^//go:build stepwise' -- */ | sed 's|^|./|; s|/stepwise.go$$||')
+
+# "make portable-test" vets the code for macOS.
 .PHONY: lint-vet
 lint-vet:
-	$(GO) vet -tags adapters,docker,kubernetes,release,schemathesis,site,stepwise ./...
+	$(GO) vet -tags $(TEST_TAGS) ./...
+	$(GO) vet -tags stepwise ./sim/promise $(STEPWISE)
 	$(GO) -C deploy/schematest vet ./...
 	$(GO) -C bench/others vet ./...
-	GO='$(GO)' tools/vet_macos.sh
+
+# With GOGC it needs 0.8 GB, and is a fifth faster.
+STATICCHECK := GOGC=400 $(GO) tool -modfile=tools/go.mod staticcheck
 
 .PHONY: lint-static
 lint-static:
-	GOGC=400 $(GO) tool -modfile=tools/go.mod staticcheck -tags adapters,docker,kubernetes,release,schemathesis,site,stepwise ./... # in 0.8 GB, and a fifth faster
+	$(STATICCHECK) -tags $(TEST_TAGS) ./...
+	$(STATICCHECK) -tags stepwise ./sim/promise $(STEPWISE)
 
 .PHONY: lint-scripts
 lint-scripts: node-tools
