@@ -44,7 +44,7 @@ from_npm() {
 # note_version COMMAND... keeps the first line of its output for the summary.
 note_version() { "$@" | sed -n 1p | tee "$version_file"; }
 
-go_test() { RAFTLOCK_SLOW=1 "$GO" test -count=1 -timeout 30m "$@"; }
+go_test() { RAFTLOCK_SLOW=1 "$GO" test -count=1 -timeout "${TEST_TIMEOUT:-30m}" "$@"; }
 
 # test_lines_client Node|Java runs a client's own tests, the contract and the conformance scenarios.
 test_lines_client() {
@@ -60,7 +60,9 @@ test_go() {
 test_python() {
 	from_conda "$1"
 	note_version "$prefix/bin/python" --version
-	make python-test PYTHON="$prefix/bin/python" BIN=".bin/runtimes/venvs-${prefix##*/}"
+	local libraries=python # the newest Python gets today's libraries, and the oldest the oldest
+	[[ $1 == python ]] || libraries=python-oldest
+	make python-test PYTHON_ENVS=$libraries PYTHON="$prefix/bin/python" BIN=".bin/runtimes/venvs-${prefix##*/}"
 }
 
 test_node() {

@@ -71,9 +71,12 @@ python-oldest: $(PYTHON_OLDEST)/.installed
 # Since Python 3.12 a fork beside threads prints a warning. The tests fork on purpose.
 python-test: export PYTHONWARNINGS := ignore:This process:DeprecationWarning
 
+# The environments in which make python-test runs.
+PYTHON_ENVS ?= python python-oldest
+
 .PHONY: python-test
 python-test: python-venv python-oldest programs ## clients: run only the Python SDK's tests, also with its oldest dependencies
-	failed=0; for env in $(PYTHON_DEV) $(PYTHON_OLDEST); do $$env/$(PYTEST) || failed=1; done; exit $$failed
+	failed=0; for env in $(PYTHON_ENVS:%=$(BIN)/%); do $$env/$(PYTEST) || failed=1; done; exit $$failed
 
 PYTHON_USERS := examples site tests/conformance tests/contract tests/fence tests/impatient tests/leaks
 
