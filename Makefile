@@ -42,7 +42,9 @@ endif
 # Every target runs the slow tests of the packages that it names (tests/needs). Only the first tier turns this off.
 export RAFTLOCK_SLOW := 1
 
-# Timeout for one package's tests. The simulation gets only the CPU time that the others leave.
+# Timeout for one package's tests. The simulation gets only the CPU time that the others leave. A step of
+# tests/steps.txt sets a shorter one. Targets that may run for hours have OPEN_TIMEOUT, which is none outside a step.
+OPEN_TIMEOUT := $(or $(TEST_TIMEOUT),0)
 TEST_TIMEOUT ?= 55m
 
 # How many packages, or mutants, are tested at a time. Many tests mostly wait, for example
@@ -124,6 +126,12 @@ test: build ## check: the first tier: the packages' own tests, a dozen simulated
 .PHONY: test-all
 test-all: build ## check: both tiers: also all simulated stories, real clusters, the manual, old releases, all clients
 	@$(TEST) first second
+
+.PHONY: test-soon test-rest
+test-soon: build ## check: the part of the second tier that CI runs
+	@$(TEST) soon
+test-rest: build ## check: the tests that neither CI nor another step of the release check runs
+	@$(TEST) rest
 
 .PHONY: lint
 lint: lint-format lint-vet python-lint node-lint java-lint site-lint lint-scripts lint-static ## check: check formatting, and run the linters and type checkers of all languages

@@ -54,8 +54,8 @@ func TestEveryCheckHasAStep(t *testing.T) {
 	covered := slices.Concat(makeTargets(t, "tests/steps.txt"), strings.Fields(`
 		generate reference release-check repeat sdk-docs site set-version release record-release
 		sim soak replay minimise hunt fire
-		verify deploy-check python-test node-test java-test python-lint node-lint java-lint
-	`)) // tools, longer or narrower forms of a step, and parts of "make test-all" and "make lint"
+		verify test-all deploy-check python-test node-test java-test python-lint node-lint java-lint
+	`)) // tools, longer or narrower forms of a step, and parts of the steps' tests and of "make lint"
 	makefile := readFiles(t, "Makefile") + readFiles(t, "tools/make/*.mk")
 	for _, m := range regexp.MustCompile(`(?m)^([a-z-]+):.*## (check|clients|platforms|faults|publish):`).FindAllStringSubmatch(makefile, -1) {
 		if !slices.Contains(covered, m[1]) && !strings.Contains(makefile, "\nadapters-test: "+m[1]+"\n") {

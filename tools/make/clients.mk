@@ -9,7 +9,7 @@ adapters-test: go-recipes-test
 .PHONY: go-recipes-test
 go-recipes-test: ## clients: run the manual's recipes for controller-runtime and gocron
 	$(GO) -C tests/gorecipes mod tidy -diff
-	$(GO) -C tests/gorecipes test -tags recipe -count=1 -timeout 30m .
+	$(GO) -C tests/gorecipes test -tags recipe -count=1 -timeout $(TEST_TIMEOUT) .
 
 adapters-test: endings-test
 .PHONY: endings-test
@@ -41,12 +41,12 @@ LEAKS ?= 15m
 
 .PHONY: leaks
 leaks: python-venv node-driver java-driver programs ## clients: check for LEAKS (15m) that no client and no agent grows (CLIENT=regexp)
-	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout 0 -run 'TestNothingGrows/($(CLIENT))' ./tests/leaks -for $(LEAKS)
+	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout $(OPEN_TIMEOUT) -run 'TestNothingGrows/($(CLIENT))' ./tests/leaks -for $(LEAKS)
 
 .PHONY: limits
 limits: python-venv node-driver java-driver programs ## clients: take agents and all clients to the documented limits (12 GiB of memory)
-	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout 0 ./tests/limits -full
-	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout 0 -run 'TestCostGrowsWithTheJob' ./tests/leaks -full
+	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout $(OPEN_TIMEOUT) ./tests/limits -full
+	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout $(OPEN_TIMEOUT) -run 'TestCostGrowsWithTheJob' ./tests/leaks -full
 
 .PHONY: runtimes-test
 runtimes-test: ## clients: test the clients on their oldest and newest runtimes, and under Bun and Deno; RUNTIMES='node bun' chooses

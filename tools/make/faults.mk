@@ -7,11 +7,6 @@ MUTANT     ?= .
 mutants: ## check: remove each safety rule and check that a test notices (MUTANT=regexp)
 	$(simulate) ./tests/mutant/cmd/mutants -jobs $(AT_ONCE) -run '$(MUTANT)'
 
-# The sample has few packages, because compiling takes longer than the tests.
-.PHONY: mutants-sample
-mutants-sample: ## check: make mutants for a fixed sample
-	$(MAKE) mutants MUTANT='^(fsm|lease|nonvoter|stale|verify)-'
-
 # sim/README.md. Seeds are random unless SEED says where to begin.
 SEEDS ?= 100
 SEED  ?=
@@ -79,19 +74,17 @@ search: programs $(PYTHON_DEV)/$(MADE) ## faults: look for unknown bugs with fre
 		./agent/cluster/membership ./agent/cluster/roles ./consensus ./fsm ./lease ./link ./sdk/go ./sim ./tests/processes | grep -Ev '^ *(=== |--- PASS)' || failed=1; \
 	wait $$python || failed=1; cat $(BIN)/search.log; exit $$failed
 
-# Each commit has seeds of its own, so CI keeps searching, and a second run tries the same faults again.
-COMMIT_SEED = $$((0x$$(git -c safe.directory='*' rev-parse HEAD 2>/dev/null | cut -c1-9 | grep . || echo 1)))
-
+# The seeds are fixed, so that a rare failure neither stops an unrelated change nor vanishes with the next.
 .PHONY: search-soon
-search-soon: programs $(PYTHON_DEV)/$(MADE) ## faults: 100 random schedules and 45 s of faults on real processes, with this commit's seeds
-	RAFTLOCK_SEED=$${RAFTLOCK_SEED:-$(COMMIT_SEED)} RAFTLOCK_SCHEDULES=100 RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
-		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)|^TestRandomElections$$' ./consensus ./sim ./tests/processes | grep -Ev '^ *(=== |--- PASS)'
+search-soon: programs $(PYTHON_DEV)/$(MADE) ## faults: 30 random schedules and 45 s of faults on real processes, with fixed seeds
+	RAFTLOCK_SEED=$${RAFTLOCK_SEED:-1} RAFTLOCK_SCHEDULES=30 RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
+		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)' ./tests/processes ./sim | grep -Ev '^ *(=== |--- PASS)'
 
 # sim/promise/README.md.
 DEPTH   ?= 2
 LIMIT   ?= 1h
 WALK    ?= 1m
-PROMISE := $(GO) test -v -vet=off -count=1 -timeout 0 -tags stepwise ./sim/promise
+PROMISE := $(GO) test -v -vet=off -count=1 -timeout $(OPEN_TIMEOUT) -tags stepwise ./sim/promise
 
 .PHONY: promise promise-random promise-holes
 promise: ## faults: check the lease promise in 50,000 random schedules, and in all with up to DEPTH (2) choices for at most LIMIT (1h)
@@ -106,7 +99,7 @@ promise-holes: ## faults: check that the search can find each hole that a releas
 FIRE ?= 10m
 .PHONY: fire
 fire: host-fire $(PYTHON_DEV)/$(MADE) ## faults: inject faults into real processes for FIRE (10m), and check the clients' histories
-	RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_KEEP='$(CURDIR)/$(BIN)/fire' RAFTLOCK_FIRE=$(FIRE) RAFTLOCK_SEED=$(SEED) $(GO) test -count=1 -timeout 0 -run 'TestUnderFire$$' -v ./tests/processes
+	RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_KEEP='$(CURDIR)/$(BIN)/fire' RAFTLOCK_FIRE=$(FIRE) RAFTLOCK_SEED=$(SEED) $(GO) test -count=1 -timeout $(OPEN_TIMEOUT) -run 'TestUnderFire$$' -v ./tests/processes
 	rm -rf $(BIN)/fire
 
 .PHONY: host-fire

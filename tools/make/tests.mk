@@ -21,19 +21,18 @@ RACE_TEST = CGO_ENABLED=1 RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS='$(CURD
 # The simulator changes voters' addresses, and the Raft library then has a harmless race (consensus/README.md).
 RACE_SIM = GORACE='suppressions="$(CURDIR)/sim/testdata/races.txt"' $(RACE_TEST)
 
-.PHONY: race-packages
-race-packages: host-race programs python-venv
-	$(RACE_TEST) $(RACE_PACKAGES)
-
 .PHONY: race
-race: race-packages ## check: run the tests of packages with goroutines under the race detector, with -short
+race: host-race programs python-venv ## check: run the tests of packages with goroutines under the race detector, with -short
+	$(RACE_TEST) $(RACE_PACKAGES)
 	$(RACE_SIM) ./sim/... ./tests/processes/...
 
-# The simulator's other stories take a quarter of an hour under the race detector.
+# These have most of the goroutines. The simulator's other stories take a quarter of an hour under the race detector.
+RACE_SOON    := consensus sdk/go agent/cluster/leader link agent/local/session consensus/hraft agent/daemon uds gossip agent/local/route
 RACE_STORIES := TestSeed|TestStory(DisksAreFull|DrainedLeaderIsReplaced|ForgottenConnections|MinimumTimeChangesWhileLinksBreak|SlowLeaderWhoseTransferFails|TransferLeader|VotersMove)
 
 .PHONY: race-soon
-race-soon: race-packages ## check: make race with only a few of the simulator's stories
+race-soon: host-race programs python-venv ## check: make race for ten packages, and a few of the simulator's stories
+	RAFTLOCK_SCHEDULES=30 $(RACE_TEST) $(RACE_SOON:%=./%)
 	$(RACE_SIM) -run '^($(RACE_STORIES))$$' ./sim
 
 .PHONY: host-race
