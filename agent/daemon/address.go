@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/netip"
 	"os"
@@ -25,6 +26,10 @@ const (
 	// addressRetryInterval is the interval between checks while a start waits, and addressCheckInterval afterwards.
 	addressRetryInterval = 250 * time.Millisecond
 	addressCheckInterval = 2 * time.Second
+	// addressReturnTimeout is how long an agent that has started at a new address goes back to its former one,
+	// if that returns. The new one was then probably a floating address, which came before the host's own.
+	// Waiting at the start instead would cost the locks of a host whose address has really changed.
+	addressReturnTimeout = 10 * time.Minute
 )
 
 // bindFollowsHost reports whether Bind names an interface or a subnet. A tenant's sidecar ignores Bind.
@@ -90,19 +95,37 @@ func (d *Daemon) chooseAddress() error {
 	return nil
 }
 
-// rememberAddress stores the address, so that the next start can tell it from a floating one.
+// rememberAddress stores the address, so that the next start can tell it from a floating one. If the address
+// has changed, it also stores the former one. After several changes in a row, that is the oldest.
 func (d *Daemon) rememberAddress() error {
-	if d.follows == "" || d.opt.lastAddress().String() == d.opt.Bind {
+	last, former := d.opt.storedAddress(addressFile), d.opt.storedAddress(formerAddressFile)
+	if d.follows == "" || last.String() == d.opt.Bind {
 		return nil
 	}
-	if err := d.data.Save(addressFile, []byte(d.opt.Bind)); err != nil {
+	var err error
+	if last.IsValid() && !former.IsValid() {
+		err = d.data.Save(formerAddressFile, []byte(last.String()))
+	}
+	if err == nil {
+		err = d.data.Save(addressFile, []byte(d.opt.Bind))
+	}
+	if err != nil {
 		d.log.Warn("cannot store this agent's address", "error", err) // a full disk must not prevent a start
+	} else if former.String() == d.opt.Bind {
+		d.forgetFormerAddress()
 	}
 	return nil
 }
 
-// watchAddress notices when this host loses the agent's address. If the settings lead to another one, it
-// returns ErrNewAddress. Otherwise the agent runs on, because its outgoing connections still serve its applications.
+func (d *Daemon) forgetFormerAddress() {
+	if err := os.Remove(d.data.file(formerAddressFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		d.log.Warn("cannot forget this agent's former address", "error", err)
+	}
+}
+
+// watchAddress notices when this host loses the agent's address, or gets its former one back. If the settings
+// lead to another one, it returns ErrNewAddress. Otherwise the agent runs on, because its outgoing connections
+// still serve its applications.
 func (d *Daemon) watchAddress(ctx context.Context) error {
 	bind, advertised := d.opt.addresses()
 	if bind.IsLoopback() {
@@ -110,11 +133,15 @@ func (d *Daemon) watchAddress(ctx context.Context) error {
 		return nil
 	}
 	advertisesOwn := !hostLacks(advertised) // and not that of a NAT
-	choice := addressChoice{follows: d.follows, current: bind}
+	choice := addressChoice{follows: d.follows, current: bind, former: d.opt.storedAddress(formerAddressFile)}
+	settled := time.After(addressReturnTimeout)
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
+		case <-settled:
+			choice.former = netip.Addr{}
+			d.forgetFormerAddress()
 		case <-chore.After(addressCheckInterval):
 		}
 		next, cure := choice.next()
@@ -138,6 +165,7 @@ func (d *Daemon) watchAddress(ctx context.Context) error {
 type addressChoice struct {
 	follows string // see Daemon.follows
 	current netip.Addr
+	former  netip.Addr // see addressReturnTimeout; the zero value if there is none
 	// beside has the candidates that the host last had together with current. They may be floating addresses.
 	beside []netip.Addr
 }
@@ -153,6 +181,8 @@ func (c *addressChoice) next() (_ netip.Addr, cure string) {
 		return c.current, err.Error()
 	}
 	switch next, err := onlyAddress(c.follows, candidates); {
+	case c.former != c.current && isUsable(c.former, candidates):
+		return c.former, ""
 	case slices.Contains(candidates, c.current):
 		c.beside = candidates
 	case err != nil:

@@ -235,6 +235,23 @@ func TestAgentStaysOffAFloatingAddress(t *testing.T) {
 	h.says("10.77.0.100, which may be a floating address")
 }
 
+// At a start, the host has only a floating address. Its own comes later.
+func TestAgentReturnsFromAFloatingAddress(t *testing.T) {
+	h := newLab(t).host(5)
+	h.start("--expect=1", "--bind=eth0")
+	h.grants()
+	h.agent.Kill()
+	h.sh("ip address add 10.77.0.2/32 dev eth0; ip address delete 10.77.0.5/24 dev eth0")
+	must(t, h.agent.Start(t.Context()))
+	h.sees("10.77.0.2:7950")
+	h.sh("ip address add 10.77.0.5/24 dev eth0")
+	h.logs("was 10.77.0.2, and is now 10.77.0.5")
+	h.sees("10.77.0.5:7950")
+	h.agent.Restart(t)
+	h.sees("10.77.0.5:7950")
+	h.grants()
+}
+
 func TestStatusNamesAStaleAdvertise(t *testing.T) {
 	l := newLab(t)
 	h, other := l.host(1), l.host(2)
