@@ -11,6 +11,24 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
+func awaitStatus(t *testing.T, o Options, what string, is func(raftlock.Status) bool) {
+	t.Helper()
+	client, err := raftlock.NewClient(raftlock.WithSocket(o.Socket))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	for end := time.Now().Add(30 * time.Second); ; <-time.After(50 * time.Millisecond) {
+		st, err := client.Status(within(t))
+		if err == nil && is(st) {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatalf("half a minute later it is not told %s: %+v, %v", what, st, err)
+		}
+	}
+}
+
 // Somebody deletes the data of a running agent. The agent reports this at once. At its
 // next start it would begin again with tokens that it gave out before, so it refuses to
 // start until a person has decided.
@@ -18,24 +36,7 @@ func TestDataDeletedUnderARunningAgent(t *testing.T) {
 	o := alone(t)
 	first := token(t, o)
 	stop := start(t, o)
-	client, err := raftlock.NewClient(raftlock.WithSocket(o.Socket))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	status := func(what string, is func(raftlock.Status) bool) {
-		t.Helper()
-		for end := time.Now().Add(30 * time.Second); ; <-time.After(50 * time.Millisecond) {
-			st, err := client.Status(within(t))
-			if err == nil && is(st) {
-				return
-			}
-			if time.Now().After(end) {
-				t.Fatalf("half a minute later it is not told %s: %+v, %v", what, st, err)
-			}
-		}
-	}
-	status("that it serves", func(st raftlock.Status) bool { return st.HasQuorum })
+	awaitStatus(t, o, "that it serves", func(st raftlock.Status) bool { return st.HasQuorum })
 	entries, err := os.ReadDir(o.DataDir)
 	if err != nil {
 		t.Fatal(err)
@@ -45,7 +46,7 @@ func TestDataDeletedUnderARunningAgent(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	status("that its data was deleted", func(st raftlock.Status) bool { return strings.Contains(st.Doing, "was deleted") })
+	awaitStatus(t, o, "that its data was deleted", func(st raftlock.Status) bool { return strings.Contains(st.Doing, "was deleted") })
 	stop()
 	if _, err := Open(o); !errors.Is(err, ErrDeleted) {
 		t.Fatalf("it starts again with %v", err)
@@ -55,5 +56,36 @@ func TestDataDeletedUnderARunningAgent(t *testing.T) {
 	}
 	if again := token(t, o); again != first {
 		t.Errorf("a new server begins with token %d, the first one with %d", again, first)
+	}
+}
+
+// An agent starts before its disk is mounted. No message may call the disk's locks lost, because the
+// cure for that would overwrite them. Changing a symbolic link stands in for the mount.
+func TestDiskMountedOverARunningAgent(t *testing.T) {
+	o := alone(t)
+	mount := func(dir string) {
+		t.Helper()
+		if err := errors.Join(os.Symlink(dir, o.DataDir+".new"), os.Rename(o.DataDir+".new", o.DataDir)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	disk := t.TempDir()
+	mount(disk)
+	before := token(t, o)
+	mount(t.TempDir())
+	stop := start(t, o)
+	awaitStatus(t, o, "that it serves", func(st raftlock.Status) bool { return st.HasQuorum })
+	mount(disk)
+	awaitStatus(t, o, "that its directory was replaced", func(st raftlock.Status) bool { return strings.Contains(st.Doing, "was replaced") })
+	stop()
+	mark := filepath.Join(o.DataDir, deletedFile)
+	if _, err := Open(o); !errors.Is(err, errReplaced) || !strings.Contains(err.Error(), "delete "+mark) || strings.Contains(err.Error(), "lost") {
+		t.Fatalf("it starts again with %v", err)
+	}
+	if err := os.Remove(mark); err != nil {
+		t.Fatal(err)
+	}
+	if after := token(t, o); after <= before {
+		t.Errorf("the disk had token %d, and the agent goes on with %d", before, after)
 	}
 }
