@@ -10,11 +10,13 @@ import (
 	"time"
 )
 
+// HTTPHeaderBytesMax limits the headers of an HTTP/1.1 request, on the socket and on the agent's TCP ports.
+const HTTPHeaderBytesMax = 32 << 10
+
 // Limits of an HTTP/1.1 connection.
 const (
-	httpHeaderBytesMax = 32 << 10
-	httpHeaderTimeout  = 10 * time.Second
-	httpIdleTimeout    = 2 * time.Minute
+	httpHeaderTimeout = 10 * time.Second
+	httpIdleTimeout   = 2 * time.Minute
 )
 
 func newHTTP(c Config, a *arrivals) *http.Server {
@@ -22,7 +24,7 @@ func newHTTP(c Config, a *arrivals) *http.Server {
 		Handler:           serveHTTP(c.HTTP, a),
 		ReadHeaderTimeout: httpHeaderTimeout,
 		IdleTimeout:       httpIdleTimeout,
-		MaxHeaderBytes:    httpHeaderBytesMax,
+		MaxHeaderBytes:    HTTPHeaderBytesMax,
 		ErrorLog:          slog.NewLogLogger(c.Log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, n net.Conn) context.Context {
 			return context.WithValue(ctx, connKey{}, n)

@@ -26,7 +26,6 @@ const (
 	httpTimeout = 10 * time.Second
 	// Idle connections use up httpConnections, so they are closed soon.
 	httpIdle        = 5 * time.Second
-	httpHeaderMax   = 16 << 10
 	httpConnections = 1024
 	// metricsConnections is plenty for scrapers and probes.
 	metricsConnections = 128
@@ -103,7 +102,7 @@ func newHTTPServer(l net.Listener, handler http.Handler, log *slog.Logger) *http
 	s := &httpServer{listener: l}
 	s.server = &http.Server{
 		Handler: handler, ReadHeaderTimeout: httpTimeout, ReadTimeout: httpTimeout, WriteTimeout: httpTimeout,
-		IdleTimeout: httpIdle, MaxHeaderBytes: httpHeaderMax,
+		IdleTimeout: httpIdle, MaxHeaderBytes: uds.HTTPHeaderBytesMax,
 		BaseContext: func(net.Listener) context.Context {
 			// net/http derives a context for each connection, which ends with the
 			// connection.
