@@ -21,8 +21,9 @@ func newAsk(g *global) *cobra.Command {
 request, and locks taken with acquire, hold or JSON have no listener. To revoke a lock,
 use raftlock admin force-release.
 
-Exit status 76: the lock is not held. 75: a holder that was asked still has it after --within,
-or the cluster is unavailable. Test for 75 before you revoke: a typing error fails too, with 64.`,
+Exit status 76: the lock is not held; with --within, that is a success. 75: a holder that was
+asked still has it after --within, or the cluster is unavailable. Test for 75 before you
+revoke: a typing error fails too, with 64.`,
 		Example: `  raftlock ask deploy --why "the hotfix has to go out first"
   raftlock ask deploy --within 5m; if [ $? = 75 ]; then sudo raftlock admin force-release deploy; fi`,
 		Args:              oneLock,

@@ -413,6 +413,18 @@ func TestAskWithin(t *testing.T) {
 	}
 }
 
+// The exit status for a free lock depends on --within, and the help says so.
+func TestAskWithinForAFreeLock(t *testing.T) {
+	a, socket := startAgent(t)
+	a.SetChanges(&raftlockv1.WatchResponse{Position: &raftlockv1.Position{Index: 9}})
+	if code, out, errs := typed("ask", "free", "--within", "1m", "--socket", socket); code != 0 {
+		t.Errorf("%d, %q, %q", code, out, errs)
+	}
+	if _, help, _ := typed("ask", "--help"); !strings.Contains(help, "not held; with --within, that is a success") {
+		t.Errorf("the help does not say so:\n%s", help)
+	}
+}
+
 // If several hold a lock, the administrator hears how many would lose it.
 func TestForceReleaseOfSeveral(t *testing.T) {
 	a, socket := startAgent(t)
