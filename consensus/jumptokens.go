@@ -1,7 +1,9 @@
 package consensus
 
 import (
+	"cmp"
 	"math"
+	"time"
 
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -20,12 +22,19 @@ func (n *Node) jumpTokens(l *Leadership) error {
 	if n.verification.unverifiedTerm.Load() != l.term && n.LogVerified() {
 		return nil
 	}
-	seconds := uint64(max(n.cfg.Wall().Unix(), 0))
+	now := n.cfg.Wall()
+	seconds := uint64(max(now.Unix(), 0))
 	var token uint64
 	n.machine.inspect(func(s *fsm.State) { token = s.Token() })
-	if token > seconds<<21+tokensAhead {
-		// The counter is too far ahead of the clock. With this invalid time, the state machine
-		// leaves the counter alone, but still restarts the leases of sessionless locks.
+	var reason string // if the jump is refused: the state machine knows no clock, and would blame the counter's limit
+	switch {
+	case seconds<<21 > token+command.TokenJump:
+		reason = "this host's clock is too far in the future: correct it"
+	case token > seconds<<21+tokensAhead:
+		reason = "the counter is too far ahead of this host's clock: correct the clock if it is wrong. " +
+			"Otherwise the voters have restarted very often, or a recovery or restore has raised the tokens very far"
+		// With this invalid time, the state machine leaves the counter alone, but still restarts the
+		// leases of sessionless locks.
 		seconds = math.MaxUint64
 	}
 	out, err := n.apply(l, []*command.Command{{Kind: &command.Command_JumpTokens{JumpTokens: &command.JumpTokens{UnixSeconds: seconds}}}})
@@ -33,7 +42,8 @@ func (n *Node) jumpTokens(l *Leadership) error {
 		return err
 	}
 	if r := out.Results[0]; r.GetCode() != command.Code_CODE_OK {
-		n.log.Warn("cannot advance the fencing token counter after a restart of most voters", "reason", r.GetDetail(), key.Token, token)
+		n.log.Warn("cannot advance the fencing token counter after a restart of most voters",
+			"reason", cmp.Or(reason, r.GetDetail()), "clock", now.UTC().Format(time.RFC3339), key.Token, token)
 		return nil
 	}
 	n.log.Info("advanced the fencing token counter after a restart of most voters, so that no token repeats even if a disk was restored from a backup", key.Term, l.term)
