@@ -44,7 +44,7 @@ func Outlook(s Situation) []string {
 	case agents == 2 && s.Voters > 2:
 		lines = append(lines, "two hosts tolerate no failure: a small third one would help")
 	case agents < s.Voters:
-		lines = append(lines, fmt.Sprintf("there are agents for %d of %d voters: start more", agents, s.Voters))
+		lines = append(lines, fmt.Sprintf("there are agents for %d of %d voters: start more, or lower the number with raftlock admin voters", agents, s.Voters))
 	case voters < len(later) && len(later)-voters < majority(len(later)):
 		lines = append(lines, "the cluster stops if zone "+zone+" fails: an agent in a new zone would help")
 	}

@@ -191,7 +191,7 @@ func TestOutlook(t *testing.T) {
 		{"n1 / n2 / n3(behind)", 3, []string{"n2 becomes a voter", "n3 becomes a voter when it has caught up"}},
 		{"n1 / n2", 3, []string{"two hosts tolerate no failure: a small third one would help"}},
 		{"n1 n2", 3, []string{"two hosts tolerate no failure: a small third one would help"}},
-		{"n1 n2 n3 / n4", 5, []string{"there are agents for 4 of 5 voters: start more"}},
+		{"n1 n2 n3 / n4", 5, []string{"there are agents for 4 of 5 voters: start more, or lower the number with raftlock admin voters"}},
 		{"n1@a n2@a n3@b / n4@c", 3, []string{"n2 is in a zone with too many voters; n4 takes its place"}},
 		{"n1@a n2@a n3@b", 3, []string{"the cluster stops if zone a fails: an agent in a new zone would help"}},
 		{"n1@a n2@a n3@a", 3, nil},

@@ -230,6 +230,10 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 	if turn = turnOfThis; others < majority && others < voters-1 {
 		turn = turnOfAnother
 	}
+	var shrink []string
+	if others > 0 && others < majority && int(m.GetVoters()) >= voters {
+		shrink = []string{"to shrink the cluster for good, lower its number of voters with raftlock admin voters"}
+	}
 	switch {
 	case self == nil:
 		return true, turnOfThis
@@ -240,7 +244,7 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 		out.Outlook = m.Outlook
 		return false, turnUnknown // the leader does not know of the drain yet
 	case !self.Stays:
-		out.Outlook = m.Outlook
+		out.Outlook = slices.Concat(m.Outlook, shrink)
 		return false, turn // the leader is still replacing this voter
 	case voters == 1 && len(m.Servers)+len(m.Others) == 1:
 		out.Outlook = []string{"this is the only agent: while it is stopped, there are no locks"}
@@ -248,7 +252,7 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 	case others < majority:
 		out.Outlook = slices.Concat([]string{
 			fmt.Sprintf("without this agent, %d of %d voters are left, which is not a majority: no lock could be granted or renewed", others, voters),
-		}, lacking, m.Outlook)
+		}, lacking, m.Outlook, shrink)
 		return false, turn
 	default:
 		out.Outlook = []string{fmt.Sprintf("no other agent can take over its vote; while it is stopped, %d of %d voters are left, and %d more may fail",

@@ -84,6 +84,34 @@ func TestDrainEndsWhenTheClusterCanDoWithoutTheAgent(t *testing.T) {
 	}
 }
 
+// Of three voters, one is stopped and the next is drained. That waits until the cluster is told to shrink.
+func TestDrainOfTheLastButOneVoter(t *testing.T) {
+	for _, c := range []struct {
+		name                  string
+		target                uint32
+		stays, silent, advise bool
+	}{
+		{name: "it keeps its vote", target: 3, stays: true, silent: true, advise: true},
+		{name: "the leader would remove both much later", target: 3, silent: true, advise: true},
+		{name: "the target is lowered already", target: 1, silent: true},
+		{name: "the third voter still runs", target: 3, stays: true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			withAdmin(t, func(t *testing.T, a *scripted, d *Admin) {
+				a.leader, a.members = "2", &linkpb.MembersAnswer{Version: 2, Voters: c.target, Servers: []*linkpb.RaftServer{
+					{ServerId: "1", Voter: true, Leaving: true, Stays: c.stays},
+					{ServerId: "2", Voter: true},
+					{ServerId: "3", Voter: true, Silent: c.silent},
+				}}
+				r, err := d.Drain(t.Context(), &api.DrainRequest{})
+				if err != nil || strings.Contains(strings.Join(r.Outlook, "\n"), "raftlock admin voters") != c.advise {
+					t.Errorf("%v, %v", r, err)
+				}
+			})
+		})
+	}
+}
+
 // Without a session, callers renew a lock by acquiring it again. That works on an agent that
 // is being drained, and nobody else gets a lock there. The agent cannot be stopped while such
 // a lock is held, and takes it away if it is told to.
