@@ -39,3 +39,16 @@ func TestRollbackNamesTheSettingsThatAReleaseLacks(t *testing.T) {
 		}
 	}
 }
+
+// If a package rejects the settings, it leaves the old agent running, and needrestart must not stop that.
+func TestUpgradeSuspendsNeedrestart(t *testing.T) {
+	commands := regexp.MustCompile("`([^`\n]*)apt install ").FindAllStringSubmatch(read(t, "docs/upgrade.md"), -1)
+	if len(commands) < 2 {
+		t.Errorf("docs/upgrade.md has %d commands with apt, want one to upgrade and one to roll back", len(commands))
+	}
+	for _, command := range commands {
+		if command[1] != "NEEDRESTART_SUSPEND=1 " {
+			t.Errorf("docs/upgrade.md: %s lacks NEEDRESTART_SUSPEND=1", command[0])
+		}
+	}
+}
