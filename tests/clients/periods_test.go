@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"syscall"
 	"testing"
 	"time"
 
@@ -28,6 +29,7 @@ func TestNodeSchedule(t *testing.T) {
 	recipe = replace(t, recipe, `7_200_000`, `45_001`) // a quarter more is not a whole number
 	p.write("nightly.mjs", replace(t, recipe, `console\.log.*`, `console.log('ran at ' + Date.now());`))
 	runsOncePerPeriod(t, p.dir, "nightly", 10*time.Second, "node", "nightly.mjs")
+	pauseRepeatsNoRun(t, p.dir, "nightly", 10*time.Second, "node", "nightly.mjs")
 }
 
 func TestJavaSchedule(t *testing.T) {
@@ -38,7 +40,9 @@ func TestJavaSchedule(t *testing.T) {
 	recipe = replace(t, recipe, `ofMinutes\(10\)`, `ofSeconds(3)`)
 	p.write("Nightly.java", replace(t, recipe, `System\.out.*`, javaPrintsRun))
 	classes := filepath.Join(root, "sdk/java/target/classes")
-	runsOncePerPeriod(t, p.dir, "nightly", 10*time.Second, "java", noPerfData, "-XX:TieredStopAtLevel=1", "-cp", classes, "Nightly.java")
+	command := []string{"java", noPerfData, "-XX:TieredStopAtLevel=1", "-cp", classes, "Nightly.java"}
+	runsOncePerPeriod(t, p.dir, "nightly", 10*time.Second, command...)
+	pauseRepeatsNoRun(t, p.dir, "nightly", 10*time.Second, command...)
 }
 
 // runsOncePerPeriod runs the command on two hosts. The second starts between two runs,
@@ -48,24 +52,49 @@ func runsOncePerPeriod(t *testing.T, dir, lock string, period time.Duration, com
 	cluster := devagent.StartCluster(t, devagent.Config{Bin: bin, Voters: 1})
 	forwarder := cluster.AddHost(t, "--role", "forwarder")
 	cluster.AwaitReady(t)
-	startAndAwaitRun := func(host *devagent.Member) program {
-		cmd := exec.Command(command[0], command[1:]...)
-		cmd.Dir, cmd.Env = dir, host.Env()
-		instance := startProgram(t, cmd)
-		instance.prints(printedRun.String())
-		return instance
-	}
-	first := startAndAwaitRun(forwarder)
-	first.await("the lock's release", func() bool {
-		info, err := forwarder.Client.Get(t.Context(), lock)
-		must(t, err)
-		return !info.Held && info.Kept == 0
-	})
+	first := startAndAwaitRun(t, forwarder, dir, command)
+	awaitFree(first, forwarder, lock)
 	forwarder.Pause()
-	second := startAndAwaitRun(cluster.Hosts[0])
+	second := startAndAwaitRun(t, cluster.Hosts[0], dir, command)
 	time.Sleep(delay)
 	forwarder.Resume()
+	wantThreePeriods(first, second, period)
+}
 
+// pauseRepeatsNoRun pauses one instance until another has run the job, and the minimum time has passed.
+func pauseRepeatsNoRun(t *testing.T, dir, lock string, period time.Duration, command ...string) {
+	cluster := devagent.StartCluster(t, devagent.Config{Bin: bin, Voters: 1})
+	cluster.AwaitReady(t)
+	host := cluster.Hosts[0]
+	first := startAndAwaitRun(t, host, dir, command)
+	awaitFree(first, host, lock)
+	first.Signal(syscall.SIGSTOP)
+	second := startAndAwaitRun(t, host, dir, command)
+	awaitFree(second, host, lock)
+	first.Signal(syscall.SIGCONT)
+	wantThreePeriods(first, second, period)
+}
+
+func startAndAwaitRun(t *testing.T, host *devagent.Member, dir string, command []string) program {
+	cmd := exec.Command(command[0], command[1:]...)
+	cmd.Dir, cmd.Env = dir, host.Env()
+	instance := startProgram(t, cmd)
+	instance.prints(printedRun.String())
+	return instance
+}
+
+func awaitFree(holder program, host *devagent.Member, lock string) {
+	holder.await("the lock's release", func() bool {
+		info, err := host.Client.Get(holder.t.Context(), lock)
+		must(holder.t, err)
+		return !info.Held && info.Kept == 0
+	})
+}
+
+// wantThreePeriods waits for the third run, and checks that no period has had two.
+func wantThreePeriods(first, second program, period time.Duration) {
+	t := first.t
+	t.Helper()
 	var runs [][]string
 	first.await("a third run on either host", func() bool {
 		runs = printedRun.FindAllStringSubmatch(first.output()+second.output(), -1)

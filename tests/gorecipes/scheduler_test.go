@@ -3,6 +3,7 @@
 package gorecipes
 
 import (
+	"fmt"
 	"os/exec"
 	"syscall"
 	"testing"
@@ -11,15 +12,19 @@ import (
 
 func TestGocronRecipe(t *testing.T) {
 	t.Parallel()
-	sideBySide(t, recipe(t, "schedulers.md", "scheduler"), nil, map[string]func(*site){
+	program := recipe(t, "schedulers.md", "scheduler", "scheduler.Start()", "addOtherJob(scheduler); scheduler.Start()")
+	sideBySide(t, program, nil, map[string]func(*site){
 		"short job": func(s *site) {
 			s.start("a")
 			s.start("b")
 			turns := s.turns(4)
 			for i, next := range turns[1:] {
-				if apart := next.from.Sub(turns[i].from); apart < 5*time.Second {
+				if apart := next.from.Sub(turns[i].from); apart < 10*time.Second {
 					s.Errorf("%s ran %v after %s, in the same period", next.who, apart, turns[i].who)
 				}
+			}
+			for _, host := range []string{"a", "b"} {
+				s.logs(host, fmt.Sprint("other job in period ", turns[3].from.Unix()/20))
 			}
 		},
 		"outage": func(s *site) {

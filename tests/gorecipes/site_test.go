@@ -47,7 +47,8 @@ func read(t *testing.T, path string) string {
 }
 
 // recipe builds the program of the page that names this test, with the file yours.go in dir.
-func recipe(t *testing.T, page, dir string) (program string) {
+// changes are pairs of old and new text.
+func recipe(t *testing.T, page, dir string, changes ...string) (program string) {
 	t.Helper()
 	blocks := markdown.Blocks(read(t, root+"/docs/"+page))
 	i := slices.IndexFunc(blocks, func(b markdown.Block) bool { return b.Language == "go" && b.RunBy() == t.Name() })
@@ -56,7 +57,7 @@ func recipe(t *testing.T, page, dir string) (program string) {
 	}
 	tmp := t.TempDir()
 	main, yours, program := filepath.Join(tmp, "main.go"), filepath.Join(tmp, "yours.go"), filepath.Join(tmp, dir)
-	must(t, os.WriteFile(main, []byte(blocks[i].Text), 0o600))
+	must(t, os.WriteFile(main, []byte(strings.NewReplacer(changes...).Replace(blocks[i].Text)), 0o600))
 	must(t, os.WriteFile(yours, []byte(read(t, dir+"/yours.go")), 0o600))
 	if out, err := exec.Command("go", "build", "-tags=recipe", "-ldflags=-w", "-o", program, main, yours).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -46,6 +46,7 @@ var releasedLinks = map[string]string{
 	"recover.md":       "data-that-cannot-be-used if-the-recovery-was-a-mistake when-the-majority-is-lost",
 	"reference-cli.md": "",
 	"regions.md":       "where-to-put-the-voters",
+	"schedulers.md":    "choose-the-minimum-time",
 	"security.md":      "certificates-of-your-own",
 	"shell.md":         "",
 	"testing.md":       "",

@@ -19,15 +19,17 @@ endings-test: python-venv node-driver java-driver ## clients: check the records 
 adapters-test: spring-test
 .PHONY: spring-test
 spring-test: java-driver node-driver ## clients: run the recipes for Spring, and the scheduled jobs in Java and Node.js
-	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -parallel 8 -tags adapters -run '^Test(Spring|NodeSchedule|JavaSchedule)$$' ./tests/clients
+	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -parallel 8 -tags adapters -run '^Test(Spring|SpringBoot|NodeSchedule|JavaSchedule)$$' ./tests/clients
 
-PYTHON_RECIPES := $(BIN)/python-recipes
+PYTHON_RECIPES      := $(BIN)/python-recipes
+PYTHON_CELERY       := $(BIN)/python-celery
+python-celery.needs := $(REQUIREMENTS)/oldest-celery.txt
 
 adapters-test: python-recipes-test
 .PHONY: python-recipes-test
-python-recipes-test: $(PYTHON_RECIPES)/$(MADE) programs ## clients: run the recipes for APScheduler, Celery, uvicorn and gunicorn in those frameworks
+python-recipes-test: $(PYTHON_RECIPES)/$(MADE) $(PYTHON_CELERY)/$(MADE) programs ## clients: run the recipes for APScheduler, Celery (with Redis and RabbitMQ), uvicorn and gunicorn
 	RAFTLOCK_SIDECAR='$(CURDIR)/bin/raftlock-sidecar' PYTHONPATH='$(CURDIR)/sdk/python/src' \
-		$(PYTHON_RECIPES)/bin/python -m pytest -p no:cacheprovider sdk/python/recipes
+		RAFTLOCK_OLDEST_CELERY='$(CURDIR)/$(PYTHON_CELERY)/bin/python' $(PYTHON_RECIPES)/bin/python -m pytest -p no:cacheprovider sdk/python/recipes
 
 PYTHON_FENCE := $(BIN)/python-fence
 

@@ -69,6 +69,7 @@ class Site(contextlib.ExitStack):
     def __init__(self, directory: Path, agent: Agent) -> None:
         super().__init__()
         self.directory, self.agent = directory, agent
+        self.python, self.application, self.broker = sys.executable, APPLICATION, CELERY_CONFIG
         (directory / "journal").touch()
 
     def start(self, host: str, service: str, arguments: str = "service.py") -> subprocess.Popen[bytes]:
@@ -76,11 +77,11 @@ class Site(contextlib.ExitStack):
         if not home.exists():
             (home / "queue").mkdir(parents=True)
             self.connect(host)
-        files = {"service": service, "myapp": APPLICATION, "broker": CELERY_CONFIG, "hook": GUNICORN_HOOK}
+        files = {"service": service, "myapp": self.application, "broker": self.broker, "hook": GUNICORN_HOOK}
         for name, text in files.items():
             (home / f"{name}.py").write_text(text)
         env = {**os.environ, "RAFTLOCK_SOCKET": str(home / "sock"), "CELERY_CONFIG_MODULE": "broker"}
-        command = [sys.executable, *arguments.split()]
+        command = [self.python, *arguments.split()]
         with (home / "log").open("w") as log:
             process = subprocess.Popen(command, cwd=home, env=env, stdout=log, stderr=log, process_group=0)
         self.callback(kill, process)
@@ -117,7 +118,7 @@ def shortest_gap(runs: list[float]) -> float:
 
 
 def apscheduler_waits_for_its_agent(site: Site) -> None:
-    service = recipe("test_apscheduler", (r"\*/10", "*/20"))
+    service = recipe("test_apscheduler", ("AT_LEAST = 10", "AT_LEAST = 5"))
     site.start("a", service)
     site.await_runs(1)
     site.disconnect("a")
@@ -129,16 +130,41 @@ def apscheduler_waits_for_its_agent(site: Site) -> None:
 
 
 def apscheduler_with_an_interval(site: Site) -> None:
-    interval = ('"cron", second=".*"', '"interval", seconds=20')
-    service = recipe("test_apscheduler", interval, ("AT_LEAST = 5", "AT_LEAST = 18"))
+    interval = (r"CronTrigger\(.*?\)", '"interval", seconds=20')
+    service = recipe("test_apscheduler", interval, ("AT_LEAST = 10", "AT_LEAST = 18"))
     for host, offset in ("a", 0), ("b", 10):  # however long the imports take
         wait = f"import time; time.sleep(({offset} - time.time()) % 20)\n"
         site.start(host, service.replace("scheduler.add_job", wait + "scheduler.add_job"))
     assert shortest_gap(site.await_runs(3)) > 15
 
 
+def apscheduler_in_other_time_zones(site: Site) -> None:
+    """The job is due in UTC, and the application's other job in the host's zone."""
+    other = "scheduler.add_job(print, 'cron', hour=3)\n"
+    show = "print(*(job.trigger.timezone for job in scheduler.get_jobs()), flush=True)\n"
+    service = recipe("test_apscheduler", (r"scheduler\.start", other + show + r"\g<0>"))
+    site.start("a", "import os; os.environ['TZ'] = 'Asia/Tokyo'\n" + service)
+    site.await_runs(1)
+    assert "UTC Asia/Tokyo\n" in (site.directory / "a/log").read_text()
+
+
+def apscheduler_is_paused(site: Site) -> None:
+    """The application lets its jobs start however late."""
+    defaults = (r"BlockingScheduler\(", r"\g<0>job_defaults={'misfire_grace_time': None}")
+    service = recipe("test_apscheduler", defaults)
+    paused = site.start("a", service)
+    site.await_runs(1)
+    time.sleep(1)  # it releases the lock
+    paused.send_signal(signal.SIGSTOP)
+    site.start("b", service)
+    site.await_runs(2)
+    time.sleep(12)  # the minimum time passes
+    paused.send_signal(signal.SIGCONT)
+    assert_once_per_period(site.await_runs(3), 20)
+
+
 def celery_starts_at_different_times(site: Site) -> None:
-    service = recipe("test_celery", ("AT_LEAST = 30", "AT_LEAST = 16"))
+    service = recipe("test_celery", ("seconds=30", "seconds=16"))
     site.start("a", service, CELERY)
     site.await_log("a", "beat: Starting")
     time.sleep(20)
@@ -149,7 +175,7 @@ def celery_starts_at_different_times(site: Site) -> None:
 
 
 def celery_is_down_when_a_run_is_due(site: Site) -> None:
-    service = recipe("test_celery", ("AT_LEAST = 30", "AT_LEAST = 16"))
+    service = recipe("test_celery", ("seconds=30", "seconds=16"))
     first = site.start("a", service, CELERY)
     site.await_log("a", "beat: Starting")
     site.await_log("a", "ready.")
@@ -184,6 +210,8 @@ Scenario = Callable[[Site], None]
 SCENARIOS = [
     apscheduler_waits_for_its_agent,
     apscheduler_with_an_interval,
+    apscheduler_in_other_time_zones,
+    apscheduler_is_paused,
     celery_starts_at_different_times,
     celery_is_down_when_a_run_is_due,
     uvicorn_pauses_longer_than_a_step_may_take,
@@ -191,8 +219,12 @@ SCENARIOS = [
 ]
 
 
-@pytest.fixture(scope="module")
-def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[Scenario, Future[None]]]:
+@contextlib.contextmanager
+def side_by_side(
+    scenarios: list[Scenario], directories: pytest.TempPathFactory
+) -> Iterator[dict[Scenario, Future[None]]]:
+    """Run all scenarios at once, each at a site of its own."""
+
     def run(scenario: Scenario, directory: Path) -> None:
         with Agent() as agent, Site(directory, agent) as site:
             try:
@@ -202,8 +234,14 @@ def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[Scenario,
                     err.add_note(f"{log}:\n{log.read_text()}")
                 raise
 
-    with ThreadPoolExecutor(len(SCENARIOS)) as pool:
-        yield {each: pool.submit(run, each, tmp_path_factory.mktemp("site")) for each in SCENARIOS}
+    with ThreadPoolExecutor(len(scenarios)) as pool:
+        yield {each: pool.submit(run, each, directories.mktemp("site")) for each in scenarios}
+
+
+@pytest.fixture(scope="module")
+def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[Scenario, Future[None]]]:
+    with side_by_side(SCENARIOS, tmp_path_factory) as futures:
+        yield futures
 
 
 @pytest.mark.parametrize("scenario", SCENARIOS)

@@ -136,13 +136,15 @@ def check_scheduled_job(hosts):
 
 
 def test_apscheduler(hosts):
+    hosts.recipe = hosts.recipe.replace("*/20", "*/10").replace("AT_LEAST = 10", "AT_LEAST = 5")  # for PERIOD
     hosts.start("service.py")
     check_scheduled_job(hosts)
 
 
 def test_celery(hosts):
     # This story needs many tries, and a crontab has only one a minute. test_adapted.py runs the crontab.
-    hosts.recipe = hosts.recipe.replace('crontab(minute="*")', "10").replace("AT_LEAST = 30", "AT_LEAST = 9")
+    hosts.recipe = hosts.recipe.replace('crontab(minute="*")', "10").replace("seconds=30", "seconds=9")
+    hosts.recipe = hosts.recipe.replace(', "kwargs": {"only_if_due": True}', "")
     hosts.start("-m", "celery", "--app", "service", "worker", "--beat")
     check_scheduled_job(hosts)
 

@@ -72,7 +72,7 @@ def scheduled(
     the job returns, or raises what the job raises.
 
     Schedule the job by the clock, as with a crontab. An interval counts from each process's start, so
-    every host would run the job. If you must use one, make at_least nine tenths of the interval.
+    every host would run the job. Put the whole job into the function: its caller runs on every host.
 
     The job can be async, or a generator, also behind other decorators. If it returns an awaitable, a
     future, a generator or an async generator, the lock is held until that has finished, or is closed
@@ -83,9 +83,8 @@ def scheduled(
     name: the name of a lock. The job holds it while it runs.
 
     at_least: in seconds, or a timedelta; a year at most. The lock stays taken for this long after the
-    job has begun, even if the job takes only a second. Make it half the shortest time between two runs,
-    but at most ten minutes. It must be longer than timeout plus the hosts' clock skew, or a host that is
-    late repeats the job. So lower timeout for a frequent job.
+    job has begun, even if the job takes only a second, so that a host that is late skips the job. To
+    choose it, see docs/schedulers.md#choose-the-minimum-time.
 
     at_most: the job's maximum time, after which it loses the lock, so that a job that hangs does not block
     all later runs. current_lock().extend gives it more time. The lock's TTL is a quarter longer than at_most
@@ -94,7 +93,8 @@ def scheduled(
     ends during an outage, its lock is released afterwards, provided that this process still runs.
 
     timeout: how long to wait for an agent and a leader. After that, the call raises a
-    TimeoutError, and the job does not run. Other errors are those of Client.try_lock.
+    TimeoutError, and the job does not run. Other errors are those of Client.try_lock. Keep it at half of
+    at_least or less, or a host that has waited can repeat the job.
 
     socket: as for Client.
 
