@@ -17,7 +17,7 @@ import (
 	"github.com/raftlock/raftlock/tests/devagent"
 )
 
-// TestSpring runs the recipes of docs/spring.md in two JVMs, through an outage, a revocation and a shutdown.
+// TestSpring runs the recipes of docs/spring.md without Boot in two JVMs, through an outage, a revocation and a shutdown.
 func TestSpring(t *testing.T) {
 	t.Setenv("RAFTLOCK_SIDECAR", filepath.Join(bin, "raftlock-sidecar"))
 	p := project{t: t, dir: t.TempDir(), agent: &devagent.Agent{}}
@@ -25,6 +25,7 @@ func TestSpring(t *testing.T) {
 		t.Fatal(err)
 	}
 	jobs := readSection(t, "docs/spring.md", "ShedLock").code("java")
+	jobs = replace(t, jobs, `class Jobs \{`, "$0"+readSection(t, "docs/spring.md", "ShedLock without Boot's scheduler").code("java"))
 	p.write("Jobs.java", replace(t, jobs, `\*/\d+`, "*/5"))
 	jobs = replace(t, jobs, `\*/\d+`, "*/20")
 	jobs = replace(t, jobs, `Report\.write.*`, javaPrintsRun)
