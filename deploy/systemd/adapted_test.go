@@ -22,7 +22,7 @@ func TestAdaptedUnits(t *testing.T) {
 	for name, check := range map[string]func(*host){
 		"a late host neither repeats nor blocks a run": (*host).lateHost,
 		"a new schedule starts no run":                 (*host).newSchedule,
-		"a restart skips the job":                      (*host).restartedJob,
+		"a restart does not cut the job short":         (*host).restartedJob,
 		"a service outlasts quick failures":            (*host).quickFailures,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -59,10 +59,10 @@ func (h *host) wantRuns(want ...string) {
 
 // Two timers stand for two hosts. One is always 15 s late, and the other misses the first run.
 func (h *host) lateHost() {
-	page, err := os.ReadFile("../../docs/cron.md")
+	page, err := os.ReadFile("../../docs/schedulers.md")
 	rule := regexp.MustCompile("`(\\w+)` for a job that runs every minute").FindSubmatch(page)
 	if rule == nil {
-		h.t.Fatalf("cron.md gives no minimum time for a job that runs every minute: %v", err)
+		h.t.Fatalf("schedulers.md gives no minimum time for a job that runs every minute: %v", err)
 	}
 	tick := time.Now()
 	h.schedule("late", string(rule[1]), tick.Add(15*time.Second).Format("*:*:05 UTC"))
@@ -84,13 +84,17 @@ func (h *host) newSchedule() {
 	h.wantRuns("report")
 }
 
-// This checks the page's warning.
+// A restart would stop the job, skip it, and report success. The page's way to stop it reports a failure.
 func (h *host) restartedJob() {
-	h.adapt("cron.md", "report.service", "report.service", "/usr/local/bin/report", "sh -c 'echo began >>/run/runs; sleep 60'")
+	h.adapt("cron.md", "report.service", "report.service", "/usr/local/bin/report", "sh -c 'echo began >>/run/runs; sleep 600'")
 	h.must("systemctl", "start", "--no-block", "report")
 	h.await(`began`, "cat", "/run/runs")
-	h.must("systemctl", "restart", "report")
-	h.expect("report", "Result=success")
+	if _, err := h.run("systemctl", "restart", "report"); err == nil {
+		h.t.Error("systemd restarts the job")
+	}
+	h.expect("report", "ActiveState=activating")
+	h.must("systemctl", "kill", "report")
+	h.await(`=failed`, "systemctl", "show", "--property=ActiveState", "report")
 	h.wantRuns("began")
 }
 

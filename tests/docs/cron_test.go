@@ -12,6 +12,39 @@ import (
 	_ "time/tzdata"
 )
 
+// Three hosts run the crontab's line, one after another. What they print is cron's mail.
+func TestWholeCronJobRunsOnOneHost(t *testing.T) {
+	page := runBy(t, "docs/cron.md", t.Name())
+	_, line, _ := strings.Cut(page[1].text, " root ")
+	if !strings.HasSuffix(blockContaining(t, "docs/cron.md", "date -u +"), "; "+strings.TrimLeft(line, " ")) {
+		t.Errorf("the line for other time zones does not end with %q", line)
+	}
+	for name, c := range map[string]struct {
+		exportStatus, orders, mail string
+		events                     []string
+	}{
+		"it succeeds":           {"0", "new", "", []string{"export", "ping"}},
+		"a pipe's writer fails": {"3", "old", "report failed with status 3", []string{"export"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRivals(t, "nightly-report")
+			paths := strings.NewReplacer("/usr/bin/", "", "/usr/local/bin", r.dir, "/srv/reports", r.dir)
+			r.write("report", paths.Replace(page[0].text))
+			r.write("export-orders", "#!/bin/sh\necho export >>events; echo new; exit "+c.exportStatus)
+			r.write("ping-monitor", "#!/bin/sh\necho ping >>events")
+			r.sh("echo old | gzip >orders.gz")
+			var mail string
+			for range 3 {
+				mail += r.sh(paths.Replace(line))
+			}
+			if orders := r.sh("gzip -dc orders.gz"); orders != c.orders || mail != c.mail {
+				t.Errorf("the file has %q, and cron mails %q; want %q and %q", orders, mail, c.orders, c.mail)
+			}
+			r.wantEvents(c.events...)
+		})
+	}
+}
+
 // The test imitates Debian's cron, which reads the schedule in the host's time zone, whatever CRON_TZ says.
 func TestCrontabRunsAtOneTimeInAllZones(t *testing.T) {
 	entry := regexp.MustCompile(`(?m)^\*(?:/(\d+))? \* \* \* \* +root +(.*)$`).FindStringSubmatch(runBy(t, "docs/cron.md", t.Name())[0].text)
@@ -43,6 +76,21 @@ func TestCrontabRunsAtOneTimeInAllZones(t *testing.T) {
 			t.Errorf("in %s, the job for %v runs at %q: %v", name, at, out, err)
 		}
 	}
+}
+
+func TestJobWithAFailedPipeIsRetried(t *testing.T) {
+	const job = `{ echo "$JOB runs" >>~/events; test "$JOB" != a; } | cat`
+	recipe := strings.Replace(blockContaining(t, "docs/cron.md", "report-once"), `echo "writing the report"`, job, 1)
+	setup, _, _ := strings.Cut(recipe, "raftlock run")
+	r := newRivals(t, "daily-report")
+	r.sh(setup)
+	host := func(name string) rival {
+		return r.start(name, exec.Command("sh", "-c", "raftlock run daily-report -- ~/report-once today"))
+	}
+	r.wantStatus(1, host("a"))
+	r.wantStatus(0, host("b"))
+	r.wantStatus(0, host("c"))
+	r.wantEvents("a runs", "b runs")
 }
 
 // The host b waits while a's run lasts into the next period. It must leave that period's run to c.

@@ -182,6 +182,13 @@ func newestHasNoJob(p pipeline) {
 	p.wantEvents()
 }
 
+// failedPipe is for a script whose first step fails before a pipe.
+func failedPipe(p pipeline) {
+	p.push("a")
+	p.wantStatus(1, p.deploy("a"))
+	p.wantEvents()
+}
+
 func TestPipeline(t *testing.T) {
 	needs.Programs(t, "git", "flock")
 	page := runBy(t, "docs/pipeline.md", t.Name())
@@ -195,6 +202,9 @@ func TestPipeline(t *testing.T) {
 	lines := jobs["deploy"].Script
 	t.Run("a deploy outlasts the wait", func(t *testing.T) { tryPipeline(t, gitlab(lines), page[0].text, waitedInVain) })
 	t.Run("the newest commit has no job", func(t *testing.T) { tryPipeline(t, gitlab(lines), page[0].text, newestHasNoJob) })
+	t.Run("a step fails before a pipe", func(t *testing.T) {
+		tryPipeline(t, gitlab(lines), strings.Replace(page[0].text, "./upload.sh", "false | tee log", 1), failedPipe)
+	})
 	for name, runner := range map[string]ciRunner{
 		"GitHub": github(page[1].text), "GitLab": gitlab(lines), "Jenkins": jenkins(lines[0]), "GitHub with steps": github(page[3].text),
 	} {
