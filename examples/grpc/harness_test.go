@@ -142,15 +142,22 @@ func (f *fixture) admin(args ...string) {
 	mustRun(f.t, f.agent.Command("raftlock", append([]string{"admin", "--admin-socket", f.agent.AdminSocket}, args...)...))
 }
 
-// proxy returns a socket that forwards one connection to the agent. The agent then watches the
-// test's process, so the client's exit cannot make up for a missing End.
-func (f *fixture) proxy() string {
+// listen returns a socket on which the test stands in for an agent.
+func (f *fixture) listen() net.Listener {
 	f.t.Helper()
-	listener, err := net.Listen("unix", filepath.Join(f.cluster.Dir, "proxy.sock"))
+	listener, err := net.Listen("unix", filepath.Join(f.cluster.Dir, "test.sock"))
 	if err != nil {
 		f.t.Fatal(err)
 	}
 	f.t.Cleanup(func() { _ = listener.Close() })
+	return listener
+}
+
+// proxy returns a socket that forwards one connection to the agent. The agent then watches the
+// test's process, so the client's exit cannot make up for a missing End.
+func (f *fixture) proxy() string {
+	f.t.Helper()
+	listener := f.listen()
 	go func() {
 		client, err := listener.Accept()
 		if err != nil {

@@ -29,6 +29,12 @@ def now() -> int:
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
 
 
+def connect(socket: str) -> grpc.Channel:
+    """Returns a channel to the agent, which any number of locks can share."""
+    # By default, calls can fail for up to two minutes after the agent is back.
+    return grpc.insecure_channel(f"unix:{socket}", [("grpc.max_reconnect_backoff_ms", 1000)])
+
+
 class NotHeldError(Exception):
     """The lock was not granted, or is no longer held."""
 
@@ -40,7 +46,7 @@ class Lock:
         """Waits up to timeout seconds for the lock. Raises NotHeldError if it does not get it."""
         self._pid = os.getpid()
         self._send_end = threading.Event()
-        self._stream_ended = threading.Event()
+        self._ended = threading.Event()  # set at Ended, or at the stream's end
 
         self._state = threading.Condition()  # a reentrant mutex for the next three fields
         self.token = 0  # the fencing token; send it with every write
@@ -87,7 +93,7 @@ class Lock:
         # Duty 6: stop relying on the lock, send End, and let it arrive before the stream is cancelled.
         self._lose("the lock was released")
         self._send_end.set()
-        self._stream_ended.wait(END_TIMEOUT)
+        self._ended.wait(END_TIMEOUT)
         self._stream.cancel()
 
     def _requests(self, name: str, ttl: float) -> Iterator[pb.SessionRequest]:
@@ -101,19 +107,21 @@ class Lock:
         while not self._send_end.wait(ttl / 9):  # Duty 2: send heartbeats, also while waiting.
             yield pb.SessionRequest(beat=pb.Beat(clock_nanos=now()))
         yield pb.SessionRequest(end=pb.End())
-        self._stream_ended.wait()  # returning would end the stream before the lock is free
+        self._ended.wait()  # returning would end the stream before the lock is free
 
     def _receive(self) -> None:
-        """Reads the stream to its end, also after a loss."""
+        """Reads the stream until Ended or its end, also after a loss."""
         try:
             for response in self._stream:
                 with self._state:
                     self._handle(response)
+                if response.HasField("ended"):  # Duty 6: some libraries report the stream's end only later.
+                    break
         except grpc.RpcError as error:
             self._lose(f"the stream ended: {error.details()}")
         finally:
             self._lose("the stream ended")  # Duty 5: even an orderly end is a loss.
-            self._stream_ended.set()
+            self._ended.set()
 
     def _handle(self, r: pb.SessionResponse) -> None:
         """Applies one response, and ignores the kinds that it does not know."""
@@ -178,8 +186,7 @@ def main() -> int:
     args = parser.parse_args()
 
     # Duty 7: the process that works connects to the agent's socket itself.
-    socket = os.environ.get("RAFTLOCK_SOCKET") or "/run/raftlock.sock"
-    with grpc.insecure_channel(f"unix:{socket}") as channel:
+    with connect(os.environ.get("RAFTLOCK_SOCKET") or "/run/raftlock.sock") as channel:
         try:
             lock = Lock(rpc.RaftLockStub(channel), args.name, args.ttl, args.timeout)
         except NotHeldError as error:

@@ -21,6 +21,7 @@ import (
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
 
 	pb "github.com/raftlock/raftlock/api/raftlock/v1"
@@ -39,6 +40,14 @@ func now() uint64 {
 	return uint64(ts.Nano())
 }
 
+// Connect returns a connection to the agent, which any number of locks can share.
+func Connect(socket string) (*grpc.ClientConn, error) {
+	// By default, calls can fail for up to two minutes after the agent is back.
+	params := grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: 20 * time.Second}
+	params.Backoff.MaxDelay = time.Second
+	return grpc.NewClient("unix:"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithConnectParams(params))
+}
+
 // A Lock is one acquisition, on a stream of its own. It is safe for concurrent use.
 type Lock struct {
 	// Token is the fencing token. Send it with every write.
@@ -48,7 +57,7 @@ type Lock struct {
 	lose context.CancelCauseFunc // ends ctx for good; the first cause stays
 
 	granted      chan struct{} // closed at the grant
-	streamEnded  chan struct{} // closed when the last response has been read
+	ended        chan struct{} // closed at Ended, or at the stream's end
 	sendEnd      func()
 	cancelStream func()
 
@@ -63,14 +72,14 @@ func Acquire(ctx context.Context, client pb.RaftLockClient, name string, ttl tim
 	end := make(chan struct{})
 	l := &Lock{
 		granted:      make(chan struct{}),
-		streamEnded:  make(chan struct{}),
+		ended:        make(chan struct{}),
 		sendEnd:      sync.OnceFunc(func() { close(end) }),
 		cancelStream: cancelStream,
 	}
 	l.ctx, l.lose = context.WithCancelCause(context.Background())
 
 	go func() {
-		defer close(l.streamEnded)
+		defer close(l.ended)
 		started := now()
 		stream, err := client.Session(streamCtx) // blocks if the agent is frozen
 		if err != nil {
@@ -113,7 +122,7 @@ func (l *Lock) Release() {
 	l.lose(errors.New("the lock was released"))
 	l.sendEnd()
 	select {
-	case <-l.streamEnded:
+	case <-l.ended:
 	case <-time.After(endTimeout):
 	}
 	l.cancelStream()
@@ -146,7 +155,7 @@ func random(size int) []byte {
 	return b
 }
 
-// receive reads the stream to its end, also after a loss.
+// receive reads the stream until Ended or its end, also after a loss.
 func (l *Lock) receive(stream pb.RaftLock_SessionClient, started uint64) {
 	for {
 		response, err := stream.Recv()
@@ -155,6 +164,9 @@ func (l *Lock) receive(stream pb.RaftLock_SessionClient, started uint64) {
 			return
 		}
 		l.handle(response, started)
+		if response.GetEnded() != nil { // Duty 6: some libraries report the stream's end only later.
+			return
+		}
 	}
 }
 
@@ -246,8 +258,7 @@ func main() {
 
 func run(name string) error {
 	// Duty 7: the process that works connects to the agent's socket itself.
-	socket := cmp.Or(os.Getenv("RAFTLOCK_SOCKET"), "/run/raftlock.sock")
-	conn, err := grpc.NewClient("unix:"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := Connect(cmp.Or(os.Getenv("RAFTLOCK_SOCKET"), "/run/raftlock.sock"))
 	if err != nil {
 		return fmt.Errorf("not acquired: %w", err)
 	}
