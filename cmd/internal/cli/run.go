@@ -17,6 +17,9 @@ import (
 const runLong = runPromise + ` RAFTLOCK_TOKEN has the fencing token: send it with every write, and let the
 store refuse lower ones.
 
+Only COMMAND runs under the lock. Your shell runs what follows |, > or && itself, also if the
+command is skipped. So put the whole job into one script.
+
 Exit status: the command's; 75 if the lock is held (see -E); 76 if it was lost.
 See docs/shell.md for the others, and for signals, cron and sudo.`
 
