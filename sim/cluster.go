@@ -26,6 +26,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -49,6 +50,8 @@ type ClusterConfig struct {
 	DelayLeast, DelayMost time.Duration
 	// TCP runs the real transports on simulated connections, whose handshakes take round trips (tcp.go).
 	TCP bool
+	// RealJournal gives the journal its real size, so that moving its entries takes no more syncs than on a real host.
+	RealJournal bool
 	// Tenants is the text of the tenants file, or empty if there is none.
 	Tenants string
 	// Sidecars is the number of the honest tenant's sidecars. Tenants must list that tenant.
@@ -225,11 +228,15 @@ func (m *Member) start() {
 	incarnation := rng.Uint64() | 1
 	data := dataDir{h.Disk.KV()}
 	seat := c.Pool.of(h, m.name, incarnation, m.forwards())
+	half := journalHalf
+	if c.cfg.RealJournal {
+		half = realJournalHalf
+	}
 	cfg := agent.Config{
 		Name: m.name, Address: h.Addr(), Incarnation: incarnation,
 		Clock: h.Clock(), Wall: time.Now, Rand: randReader{rng},
 		Network: m.network(), Gossip: seat, Store: data,
-		Open:      data.v.stores,
+		Open:      func() (*hraft.Stores, error) { return data.v.stores(half) },
 		Transport: func(server raft.ServerID) raft.Transport { return inc.transportVia(server, seat.Address) },
 		Bootstrap: membership.DefaultConfig(),
 		Consensus: consensus.DefaultConfig(),

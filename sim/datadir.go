@@ -26,7 +26,7 @@ func (d dataDir) Load(key string) ([]byte, error) {
 
 // Move renames a file or a directory.
 func (d dataDir) Move(from, to string) error {
-	return d.v.write(&write{parts: 1, apply: func(v *volume, _ int) { v.move(from, to) }})
+	return d.v.write(&write{parts: 1, syncs: syncsOfFile, apply: func(v *volume, _ int) { v.move(from, to) }})
 }
 
 func (v *volume) move(from, to string) {
@@ -54,6 +54,6 @@ func (v *volume) move(from, to string) {
 func (d dataDir) NewRaft(folder string) (*hraft.Stores, error) {
 	made := newVolume(d.v.d)
 	made.inc = d.v.inc
-	err := d.v.write(&write{parts: 1, apply: func(v *volume, _ int) { v.folders[folder] = made }})
+	err := d.v.write(&write{parts: 1, syncs: syncsOfOpen + 1, apply: func(v *volume, _ int) { v.folders[folder] = made }})
 	return &hraft.Stores{Logs: &logStore{made}, Stable: &stableStore{made}, Snapshots: &snapshotStore{made}}, err
 }

@@ -16,10 +16,18 @@ var (
 	ErrIO = errors.New("input/output error")
 )
 
-// The minimum and maximum time that one durable write takes.
+// The minimum and maximum time that one sync takes.
 const (
 	writeMin = 500 * time.Microsecond
 	writeMax = 4 * time.Millisecond
+)
+
+// How many syncs the real stores make. A write to the journal makes one.
+const (
+	syncsOfTransaction = 2 // in raft.db: the pages, and then the page that points to them
+	syncsOfFile        = 2 // a new or renamed file, and its directory
+	syncsOfSnapshot    = 4 // its metadata twice, its state, and the directory
+	syncsOfOpen        = syncsOfTransaction + 1
 )
 
 // Disk is a host's disk. The stores that it returns (Logs, Stable, Snapshots, KV) belong
@@ -43,7 +51,7 @@ type Disk struct {
 	next        *volume // the content that survived the last crash
 	failing     float64
 	full        bool
-	slower      int  // how many times as long as usual a write takes; 0 means 1
+	slower      int  // how many times as long as usual a sync takes; 0 means 1
 	snapCrash   bool // see CrashInSnapshot
 	stableCrash bool
 	delay       time.Duration // see SetDelay
@@ -74,7 +82,7 @@ func (d *Disk) Full(full bool) {
 	d.change(fmt.Sprintf("full: %v", full), func() { d.full = full })
 }
 
-// Slow makes each write take the given number of times as long as usual.
+// Slow makes each sync take the given number of times as long as usual.
 func (d *Disk) Slow(times int) {
 	d.change(fmt.Sprintf("slower %d times", times), func() { d.slower = times })
 }
@@ -160,6 +168,8 @@ type volume struct {
 	files    map[string][]byte
 	folders  map[string]*volume // see dataDir
 	inFlight []*write
+	// transactionsEnd is when raft.db has finished the transactions so far. It runs one at a time.
+	transactionsEnd time.Duration
 }
 
 // raftFiles is what a Raft server keeps.
@@ -175,6 +185,28 @@ type raftFiles struct {
 type write struct {
 	parts int
 	apply func(v *volume, n int)
+	syncs int
+	// transaction is true for a write to raft.db.
+	transaction bool
+}
+
+// transaction returns a write to raft.db.
+func transaction(parts int, apply func(v *volume, n int)) *write {
+	return &write{parts: parts, apply: apply, syncs: syncsOfTransaction, transaction: true}
+}
+
+// syncTime returns how long a sync takes. fraction is between 0, for writeMin, and 1. The caller holds World.mu.
+func (d *Disk) syncTime(fraction float64) time.Duration {
+	return time.Duration(max(1, d.slower))*(writeMin+time.Duration(fraction*float64(writeMax-writeMin))) + d.delay
+}
+
+// sync waits for syncs that change nothing, and cannot fail.
+func (v *volume) sync(times int) {
+	h := v.d.h
+	h.w.mu.Lock()
+	due := h.w.Now() + time.Duration(times)*v.d.syncTime(0.5) + h.cpuDelay
+	h.w.mu.Unlock()
+	v.settle(due)
 }
 
 func newVolume(d *Disk) *volume {
@@ -216,8 +248,12 @@ func (v *volume) write(w *write) error {
 	}
 	fraction, chance, lies := d.rng.Float64(), d.rng.Float64(), d.rng.Float64() < 0.5
 	failing := chance < d.failing
-	due := world.Now() + time.Duration(max(1, d.slower))*(writeMin+time.Duration(fraction*float64(writeMax-writeMin)))
-	due += d.delay + d.h.cpuDelay
+	took := time.Duration(w.syncs)*d.syncTime(fraction) + d.h.cpuDelay
+	due := world.Now() + took
+	if w.transaction {
+		due = max(due, v.transactionsEnd+took)
+		v.transactionsEnd = due
+	}
 	v.inFlight = append(v.inFlight, w)
 	world.mu.Unlock()
 

@@ -36,7 +36,7 @@ func TestLogStore(t *testing.T) {
 		if err := s.StoreLogs(entries(1, 10)); err != nil {
 			t.Fatal(err)
 		}
-		if took := w.Now() - before; took < writeMin || took > writeMax {
+		if took := w.Now() - before; took < syncsOfTransaction*writeMin || took > syncsOfTransaction*writeMax {
 			t.Errorf("a write took %v", took)
 		}
 		same(t, "stored", bounds(t, s), [2]uint64{1, 10})
@@ -128,7 +128,7 @@ func TestDiskFaults(t *testing.T) {
 		a.Disk.Stall(time.Hour)
 		end = w.Now() + 3*time.Second
 		time.AfterFunc(3*time.Second, func() { a.Disk.Stall(0) })
-		if err := kv.Save("k", []byte("v")); err != nil || w.Now() > end+writeMax {
+		if err := kv.Save("k", []byte("v")); err != nil || w.Now() > end+syncsOfFile*writeMax {
 			t.Errorf("a write ended %v after its stall: %v", w.Now()-end, err)
 		}
 

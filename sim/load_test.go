@@ -92,7 +92,9 @@ func TestLoads(t *testing.T) {
 				if goodput < x.goodput || elsewhere > elsewhereMax || beside > besideMax {
 					t.Errorf("want at least %.2f, and at most %v and %v", x.goodput, elsewhereMax, besideMax)
 				}
-			}, asShipped(3), func(cfg *ClusterConfig) { cfg.Forwarders, cfg.CheckEvery = 1+max(x.hosts, 1), 16 })
+			}, asShipped(3), func(cfg *ClusterConfig) {
+				cfg.Forwarders, cfg.CheckEvery, cfg.RealJournal = 1+max(x.hosts, 1), 16, true
+			})
 		})
 	}
 }

@@ -89,11 +89,11 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	for i, e := range entries {
 		copies[i] = *e
 	}
-	return s.v.write(&write{parts: len(copies), apply: func(v *volume, n int) { v.logs.put(copies[:n]) }})
+	return s.v.write(transaction(len(copies), func(v *volume, n int) { v.logs.put(copies[:n]) }))
 }
 
 func (s *logStore) DeleteRange(low, high uint64) error {
-	return s.v.write(&write{parts: 1, apply: func(v *volume, _ int) { v.logs.remove(low, high) }})
+	return s.v.write(transaction(1, func(v *volume, _ int) { v.logs.remove(low, high) }))
 }
 
 // stableStore is a raft.StableStore of one incarnation.
@@ -106,12 +106,12 @@ func (d *Disk) Stable() raft.StableStore { return &stableStore{d.current()} }
 
 func (s *stableStore) Set(key, value []byte) error {
 	k, b := string(key), bytes.Clone(value)
-	return s.write(&write{parts: 1, apply: func(v *volume, _ int) { v.stable[k] = b }})
+	return s.write(transaction(1, func(v *volume, _ int) { v.stable[k] = b }))
 }
 
 func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	k := string(key)
-	return s.write(&write{parts: 1, apply: func(v *volume, _ int) { v.numbers[k] = value }})
+	return s.write(transaction(1, func(v *volume, _ int) { v.numbers[k] = value }))
 }
 
 func (s *stableStore) write(w *write) error {

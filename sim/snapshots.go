@@ -96,7 +96,7 @@ func (k *sink) Close() error {
 	k.meta.Size = int64(len(k.data))
 	s := &snapshot{meta: k.meta, data: k.data}
 	k.v.d.crashNow()
-	return k.v.write(&write{parts: 1, apply: func(v *volume, _ int) {
+	return k.v.write(&write{parts: 1, syncs: syncsOfSnapshot, apply: func(v *volume, _ int) {
 		if s.newer(v.snapshot) {
 			v.snapshot = s
 		}
@@ -142,7 +142,7 @@ func (k *KV) Load(key string) ([]byte, error) {
 // and ErrDead it has not.
 func (k *KV) Save(key string, value []byte) error {
 	b := bytes.Clone(value)
-	if err := k.v.write(&write{parts: 1, apply: func(v *volume, _ int) { v.files[key] = b }}); err != nil {
+	if err := k.v.write(&write{parts: 1, syncs: syncsOfFile, apply: func(v *volume, _ int) { v.files[key] = b }}); err != nil {
 		return fmt.Errorf("save %s: %w", key, err)
 	}
 	return nil

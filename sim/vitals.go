@@ -21,10 +21,7 @@ func (h *Host) vitals() vitals.Host {
 	return vitals.Host{
 		CPUDelay: func(context.Context) time.Duration { return h.CPUDelay() },
 		Write: func() error {
-			h.w.mu.Lock()
-			due := h.w.Now() + time.Duration(max(1, d.slower))*(writeMin+writeMax)/2 + d.delay + h.cpuDelay
-			h.w.mu.Unlock()
-			v.settle(due)
+			v.sync(1)
 			return nil
 		},
 		Space: func() (hraft.Space, bool) {
