@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -21,13 +22,17 @@ type receiver struct {
 	stopped  <-chan struct{}
 	stop     context.CancelFunc
 	running  sync.WaitGroup
+
+	busyAnswer atomic.Pointer[BusyAnswer] // nil until SetBusyAnswer
+	vote       givenVote
 }
 
 // startReceiver starts a receiver, which then owns the listener.
-func startReceiver(appends net.Listener, library <-chan raft.RPC, log *slog.Logger) *receiver {
+func startReceiver(appends net.Listener, library raft.Transport, log *slog.Logger) *receiver {
 	ctx, stop := context.WithCancel(context.Background()) // close ends it
 	r := &receiver{log: log, appends: appends, messages: make(chan raft.RPC), stopped: ctx.Done(), stop: stop}
-	r.running.Go(func() { r.forward(ctx, library) })
+	library.SetHeartbeatHandler(func(m raft.RPC) { r.deliverAppend(ctx, m) }) // so that they do not queue in forward
+	r.running.Go(func() { r.forward(ctx, library.Consumer()) })
 	r.running.Go(func() { r.accept(ctx) })
 	return r
 }
@@ -43,7 +48,11 @@ func (r *receiver) forward(ctx context.Context, library <-chan raft.RPC) {
 	for ctx.Err() == nil {
 		select {
 		case m := <-library:
-			r.deliver(ctx, m)
+			if q, ok := m.Command.(*raft.RequestVoteRequest); ok {
+				r.deliverVote(ctx, q, m.RespChan)
+			} else {
+				r.deliver(ctx, m)
+			}
 		case <-ctx.Done():
 		}
 	}
@@ -102,7 +111,7 @@ func (r *receiver) serve(ctx context.Context, conn net.Conn) error {
 		if err != nil {
 			return err
 		}
-		if !r.deliver(ctx, raft.RPC{Command: q, RespChan: answers}) {
+		if !r.deliverAppend(ctx, raft.RPC{Command: q, RespChan: answers}) {
 			return ctx.Err()
 		}
 		select {

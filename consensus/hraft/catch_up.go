@@ -14,8 +14,8 @@ import (
 // A far leader's first append is extended too. It has at most the library's no-op entry, and the command
 // that follows at once would have to wait a round trip for its answer.
 
-// catchUpEntriesMax limits an extended append, because a follower answers no heartbeat while it stores
-// one. At a round trip of 300 ms, it allows more than 10,000 entries a second.
+// catchUpEntriesMax limits an extended append, because a follower handles no other message while it
+// stores one. At a round trip of 300 ms, it allows more than 10,000 entries a second.
 const catchUpEntriesMax = 4096
 
 // entriesToSend returns the entries for an append: those of q and the ones after them, as far as they

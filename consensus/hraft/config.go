@@ -26,10 +26,9 @@ type Config struct {
 	Log *slog.Logger
 
 	// HeartbeatTimeout is how long a follower waits for a heartbeat before it starts an election;
-	// default 1 s. A follower answers no heartbeat while it writes to its disk. So on real disks a
-	// timeout below 1 s causes needless elections.
+	// default 1 s.
 	HeartbeatTimeout time.Duration
-	// ElectionTimeout is how long a candidate waits for votes; default 1 s.
+	// ElectionTimeout is how long a candidate waits for votes, unless RestartElectionTimer is called; default 1 s.
 	ElectionTimeout time.Duration
 	// LeaderLease is how long a leader without a quorum waits before it steps down; default 500 ms.
 	// It is never used as proof of leadership.

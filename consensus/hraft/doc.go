@@ -7,7 +7,8 @@
 // (stores.go), its connections (transport.go) and its log output (log*.go). wrap_*.go
 // have the transport and the stores as the library gets them, with the repairs inside.
 // journal*.go makes it cheap to store new entries, and appends*.go to send them. compaction.go,
-// space.go and shrink.go limit the space that the stores take.
+// space.go and shrink.go limit the space that the stores take. early_append.go, early_vote.go and
+// busy_follower.go let the protocol go on while a disk writes.
 //
 // Each fault_*.go is one repair. It says what the library does wrong and when, and how the repair
 // works. consensus/README.md lists them all, with their upstream issues and the tests that show

@@ -27,19 +27,22 @@ import (
 // Tests: TestDisksWriteAtTheSameTime and the ones after it in package consensus, and
 // TestNewTermWaitsForEntries.
 
-// unwritten holds the entries that the leader is still writing to its disk.
+// unwritten is the write that runs in the background: a leader's entries, or a candidate's vote (early_vote.go).
 type unwritten struct {
-	mu      sync.Mutex // guards the rest
-	entries []*raft.Log
-	written chan struct{} // closed when the entries are written, or when that has failed
+	mu      sync.Mutex    // guards the rest
+	entries []*raft.Log   // none for a vote
+	written chan struct{} // closed when the write is done, or has failed; nil if there is none
 }
 
 // writeLater starts writing entries in the background. It returns false, and does nothing, if they
 // must be written synchronously. All earlier entries must be on disk already.
 func (r *Raft) writeLater(entries []*raft.Log, write func([]*raft.Log) error) bool {
-	if !r.needsOthers(entries) {
-		return false
-	}
+	// If the write fails, failStop ends the goroutine and stops the server.
+	return r.needsOthers(entries) && r.inBackground(entries, func() { _ = write(entries) })
+}
+
+// inBackground starts a write. It returns false, and does nothing, if the server is closing.
+func (r *Raft) inBackground(entries []*raft.Log, write func()) bool {
 	written := make(chan struct{})
 	r.unwritten.set(entries, written)
 	end := func() {
@@ -48,9 +51,9 @@ func (r *Raft) writeLater(entries []*raft.Log, write func([]*raft.Log) error) bo
 	}
 	if !r.hooks.Go(func() {
 		defer end()
-		// Yield, so that the replication goroutines run before the write blocks this OS thread.
+		// Yield, so that the goroutines that send run before the write blocks this OS thread.
 		runtime.Gosched()
-		_ = write(entries) // if it fails, failStop ends this goroutine and stops the server
+		write()
 	}) {
 		end()
 		return false
@@ -66,6 +69,10 @@ func (r *Raft) needsOthers(entries []*raft.Log) bool {
 		slices.ContainsFunc(entries, func(l *raft.Log) bool { return l.Type == raft.LogConfiguration }) {
 		return false
 	}
+	return r.hasOtherVoters(now)
+}
+
+func (r *Raft) hasOtherVoters(now *raft.Raft) bool {
 	f := now.GetConfiguration() // this only reads memory, so it is safe on raft's own goroutines
 	return f.Error() == nil && slices.ContainsFunc(f.Configuration().Servers, func(s raft.Server) bool {
 		return s.Suffrage == raft.Voter && s.ID != r.cfg.ServerID
@@ -78,17 +85,23 @@ func (u *unwritten) set(entries []*raft.Log, written chan struct{}) {
 	u.entries, u.written = entries, written
 }
 
-// wait waits until all entries up to an index are written, or until that has failed.
+// wait waits until a vote, or all entries up to an index, are written, or until that has failed.
 func (u *unwritten) wait(index uint64) {
 	u.mu.Lock()
 	written := u.written
-	if len(u.entries) == 0 || u.entries[0].Index > index {
+	if len(u.entries) > 0 && u.entries[0].Index > index {
 		written = nil
 	}
 	u.mu.Unlock()
 	if written != nil {
 		<-written
 	}
+}
+
+func (u *unwritten) isVote() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.written != nil && len(u.entries) == 0
 }
 
 // get reads an entry that is being written. It returns false if there is no such entry.

@@ -64,7 +64,7 @@ func TestMessagesToAServerThatRestarted(t *testing.T) {
 			defer func() { _ = from.(raft.WithClose).Close() }()
 			answers := make(chan error, connectionsMax)
 			ask := func() {
-				answers <- from.RequestVote("to", to.LocalAddr(), &raft.RequestVoteRequest{Term: 1}, new(raft.RequestVoteResponse))
+				answers <- from.(raft.WithPreVote).RequestPreVote("to", to.LocalAddr(), &raft.RequestPreVoteRequest{Term: 1}, new(raft.RequestPreVoteResponse))
 			}
 			// Messages that wait for their answers at the same time need a connection each.
 			var waiting []raft.RPC
@@ -73,7 +73,7 @@ func TestMessagesToAServerThatRestarted(t *testing.T) {
 				waiting = append(waiting, <-to.Consumer())
 			}
 			for _, q := range waiting {
-				q.Respond(new(raft.RequestVoteResponse), nil)
+				q.Respond(new(raft.RequestPreVoteResponse), nil)
 				if err := <-answers; err != nil {
 					t.Fatal(err)
 				}
@@ -82,7 +82,7 @@ func TestMessagesToAServerThatRestarted(t *testing.T) {
 			go ask()
 			select {
 			case q := <-to.Consumer():
-				q.Respond(new(raft.RequestVoteResponse), nil)
+				q.Respond(new(raft.RequestPreVoteResponse), nil)
 				if err := <-answers; err != nil || test.fails {
 					t.Errorf("the message arrived; error %v", err)
 				}

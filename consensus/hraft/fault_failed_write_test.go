@@ -25,7 +25,7 @@ func TestFailStopWrites(t *testing.T) {
 		}},
 		{"delete", func(l raft.LogStore, _ raft.StableStore, _ raft.SnapshotStore) error { return l.DeleteRange(1, 1) }},
 		{"vote", func(_ raft.LogStore, s raft.StableStore, _ raft.SnapshotStore) error {
-			return s.Set([]byte("LastVoteCand"), []byte("x"))
+			return s.SetUint64([]byte("LastVoteTerm"), 1)
 		}},
 		{"term", func(_ raft.LogStore, s raft.StableStore, _ raft.SnapshotStore) error {
 			return s.SetUint64([]byte("CurrentTerm"), 1)

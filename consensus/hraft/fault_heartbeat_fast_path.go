@@ -11,8 +11,8 @@ import "github.com/hashicorp/raft"
 // the main loop may call appendEntries.
 //
 // The repair: the transport never gets the handler of the fast path, so heartbeats take
-// the same way as all other messages. This has a cost: a follower answers no heartbeat
-// while it writes to its disk (see Config.HeartbeatTimeout).
+// the same way as all other messages. Only while a follower writes entries does the
+// transport answer them, without the library (busy_follower.go).
 //
 // Test: TestHeartbeatsTakeTheSlowPath.
 

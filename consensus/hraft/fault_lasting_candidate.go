@@ -21,12 +21,15 @@ import (
 //
 // Test: TestLoserOfAFastElectionFollows in package consensus. It fails if the field is renamed.
 
-// RequestVote asks a server for its vote.
+// RequestVote asks a server for its vote. It returns when this server's own vote is stored (early_vote.go).
 func (t transport) RequestVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
 	if r := t.of.running.Load(); r != nil && q.LeadershipTransfer && r.CurrentTerm() == q.Term {
 		clearTransferMark(r)
 	}
-	return t.preVoting.RequestVote(id, to, q, a)
+	if err := t.preVoting.RequestVote(id, to, q, a); err != nil {
+		return err
+	}
+	return t.of.answeredVote()
 }
 
 func clearTransferMark(r *raft.Raft) {

@@ -1,6 +1,6 @@
 package hraft
 
-import "bytes"
+import "github.com/hashicorp/raft"
 
 // The fault (no upstream issue): a server votes for two candidates in one term. Then two
 // leaders of that term can exist, and replicas keep different entries without noticing.
@@ -9,16 +9,20 @@ import "bytes"
 // request from that address without checking the log. After restarts, as with pods, that address
 // may belong to a different server.
 //
-// The repair: Get appends a suffix to the stored address, so that it matches no candidate and no
-// vote is granted twice. This costs nothing: a candidate asks each server only once per term.
+// The repair: the store always names a candidate that matches no address, so no vote is granted twice.
+// The term of the last vote is then all that has to be written, which saves a transaction. Every release
+// reads such a store in the same way. A request that the transport sends twice gets its answer from
+// the receiver (repeated_vote.go).
 //
 // Test: TestVoteForAnotherServerAtTheAddress.
 
-// Get reads a value from the stable store.
-func (s stableStore) Get(key []byte) ([]byte, error) {
-	value, err := s.StableStore.Get(key)
-	if err == nil && value != nil && string(key) == storedCandidate {
-		value = append(bytes.Clone(value), " voted for already"...)
+// nobody is the candidate that the store names.
+const nobody = "nobody"
+
+// storeNobody replaces the stored candidate. Call it before the library starts.
+func storeNobody(stable raft.StableStore) error {
+	if stored, err := stable.Get([]byte(storedCandidate)); err == nil && string(stored) == nobody {
+		return nil
 	}
-	return value, err
+	return stable.Set([]byte(storedCandidate), []byte(nobody))
 }

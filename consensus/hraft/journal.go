@@ -46,7 +46,7 @@ type JournalFile interface {
 // takes new entries. If both are full, StoreLogs waits.
 //
 // raft.db has everything else: the entries that were moved, the term and the vote. To
-// delete entries, the journal first moves everything. At the next start, the journal's
+// delete its own entries, the journal first moves everything. At the next start, the journal's
 // entries are moved too, so nothing has to be done when the server stops.
 //
 // Until start is called, the journal passes everything on to raft.db.
@@ -283,8 +283,12 @@ func (j *journal) moveAll() error {
 }
 
 // DeleteRange first moves all entries into raft.db, so that replaying the journal at the next start
-// cannot bring deleted entries back.
+// cannot bring deleted entries back. That holds up new entries for six syncs. So it is left out if
+// the journal has only later entries, as it usually does when the log is cut after a snapshot.
 func (j *journal) DeleteRange(low, high uint64) error {
+	if first, _ := j.bounds(); high < first && j.failure() == nil {
+		return j.db.DeleteRange(low, high)
+	}
 	j.turn <- struct{}{}
 	defer func() { <-j.turn }()
 	if err := j.moveAll(); err != nil {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
@@ -427,4 +428,42 @@ func TestJournalInFiles(t *testing.T) {
 	if _, err := OpenStores(dir, testLog()); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), filepath.Join(dir, "journal")) {
 		t.Errorf("half a journal: %v", err)
 	}
+}
+
+// hungDeletes is a database whose deletions wait until the channel is closed.
+type hungDeletes struct {
+	testBase
+	hold chan struct{}
+}
+
+func (b hungDeletes) DeleteRange(low, high uint64) error {
+	<-b.hold
+	return b.testBase.DeleteRange(low, high)
+}
+
+// On a slow disk, a leader would otherwise miss its time for a commit at each snapshot.
+func TestCutDoesNotHoldUpNewEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newTestDisk()
+		base := hungDeletes{testBase{d.db, d}, make(chan struct{})}
+		j := newJournal(logsAndStable{base, base}, d, testHalf)
+		if err := errors.Join(j.StoreLog(&raft.Log{Index: 1}), j.start(), j.StoreLog(&raft.Log{Index: 2})); err != nil {
+			t.Fatal(err)
+		}
+		done := make(chan error, 2)
+		go func() { done <- j.DeleteRange(1, 1) }()
+		synctest.Wait()
+		go func() { done <- j.StoreLog(&raft.Log{Index: 3}) }()
+		synctest.Wait()
+		if len(done) != 1 {
+			t.Error("the entry waits for the cut")
+		}
+		close(base.hold)
+		if err := errors.Join(<-done, <-done); err != nil {
+			t.Fatal(err)
+		}
+		if first, _ := j.FirstIndex(); first != 2 {
+			t.Errorf("the log begins at %d", first)
+		}
+	})
 }

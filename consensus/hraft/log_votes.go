@@ -19,7 +19,7 @@ const (
 )
 
 // votesLog logs terms, votes and membership changes as raft writes them to its stores. None can be
-// missed there, because raft persists each before acting on it. The library's own log lines report
+// missed there, because raft hands each to its stores before it acts on it. The library's own log lines report
 // only some votes, and not which candidate was chosen.
 type votesLog struct {
 	log       *slog.Logger

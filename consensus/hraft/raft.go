@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -44,15 +45,26 @@ type Hooks struct {
 type Raft struct {
 	*raft.Raft // set when Start returns; code that raft may call earlier must use running
 
-	cfg     Config
-	hooks   Hooks
-	running atomic.Pointer[raft.Raft] // nil until raft has started
-	writes  failStop
-	// unwritten has the entries that are not on this leader's disk yet.
+	cfg        Config
+	hooks      Hooks
+	running    atomic.Pointer[raft.Raft] // nil until raft has started
+	writes     failStop
 	unwritten  unwritten
 	votes      votesLog
 	compaction compaction
 	slowWrites throttle.Lines
+
+	// ownVote is the last term in which this server's vote for itself was written in the background. Only
+	// raft's main loop uses it. For votingUntil, see Voting.
+	ownVote     uint64
+	votingUntil atomic.Pointer[time.Time]
+	// For appending, see Appending. heardBusy is when AnswerBusy last answered.
+	appending atomic.Bool
+	heardBusy atomic.Pointer[time.Time]
+	// reloading serializes changes of raft's timeouts, and guards timerRestarts.
+	reloading     sync.Mutex
+	timerRestarts int
+
 	// installMoved is when a leader's snapshot last made progress; see Installing.
 	installMoved atomic.Pointer[time.Time]
 }
@@ -67,6 +79,9 @@ func Start(cfg Config, machine raft.FSM, hooks Hooks) (r *Raft, err error) {
 	}()
 	if err := r.compaction.load(cfg); err != nil {
 		return nil, fmt.Errorf("measure the Raft log: %w", err)
+	}
+	if err := r.writes.write("set "+storedCandidate, func() error { return storeNobody(cfg.Stable) }); err != nil {
+		return nil, err
 	}
 	started, err := raft.NewRaft(cfg.library(hooks.Notify), ownSnapshots{watchedRestores{machine, r}, r},
 		logStore{cfg.Logs, r}, stableStore{cfg.Stable, r}, snapshotStore{cfg.Snapshots, r},

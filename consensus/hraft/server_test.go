@@ -33,6 +33,7 @@ type server struct {
 	fatal     chan error
 
 	raft    *raft.Raft
+	ours    *Raft // nil if alone
 	closing chan struct{}
 	tasks   sync.WaitGroup
 }
@@ -71,7 +72,7 @@ func (s *server) start() {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.raft = r.Raft
+	s.raft, s.ours = r.Raft, r
 }
 
 func (s *server) stop() {

@@ -63,7 +63,7 @@ func NewTransport(streams Streams, address func(raft.ServerID) (addr string, ok 
 		NetworkTransport: inner, address: address, conns: conns, wrong: make(map[raft.ServerID]bool),
 		librarySpares: library, appendSpares: appends,
 		appends:  &appendSender{stream: appends, peers: make(map[raft.ServerAddress]appendPeer)},
-		receiver: startReceiver(streams.Appends, inner.Consumer(), log),
+		receiver: startReceiver(streams.Appends, inner, log),
 		sender:   Sender{TripTo: func(raft.ServerID) time.Duration { return 0 }, Deposed: func(uint64) bool { return false }},
 	}
 	conns.renewSpares = t.renewSpares

@@ -26,6 +26,8 @@ func (s logStore) StoreLogs(l []*raft.Log) error {
 	if s.of.writeLater(l, s.store) {
 		return nil
 	}
+	s.of.appending.Store(true)
+	defer s.of.appending.Store(false)
 	return s.store(l)
 }
 
@@ -41,8 +43,7 @@ func (s logStore) store(l []*raft.Log) error {
 	return err
 }
 
-// slowWrite is below the leader's lease. A follower answers no heartbeat while it writes, so longer writes cause
-// elections that would otherwise look like a fault of the network.
+// slowWrite is how long a write may take before the log tells the operator.
 const slowWrite = 500 * time.Millisecond
 
 func (r *Raft) warnIfSlow(took time.Duration) {
@@ -67,6 +68,9 @@ func (s logStore) DeleteRange(low, high uint64) error {
 	}
 	if first, err := s.FirstIndex(); err == nil && low <= first { // the next entries replace a deleted tail
 		s.of.compaction.deleted(high)
+	} else { // a follower makes room for its leader's entries, on raft's main loop
+		s.of.appending.Store(true)
+		defer s.of.appending.Store(false)
 	}
 	return s.of.writes.write("delete logs", func() error { return s.LogStore.DeleteRange(low, high) })
 }
@@ -85,14 +89,15 @@ func (s logStore) refuseCut(low, high uint64) error {
 }
 
 // stableStore wraps raft's store for the term and the vote. A failed write stops the server
-// (failStop), and a new term waits for pending log writes (early_append.go).
+// (failStop), and a new term waits for a write in the background (early_append.go, early_vote.go).
 type stableStore struct {
 	raft.StableStore
 	of *Raft
 }
 
+// Set stores nothing. The library calls it only with the candidate of a vote (fault_vote_by_address.go).
 func (s stableStore) Set(key, value []byte) error {
-	err := s.of.writes.write("set "+string(key), func() error { return s.StableStore.Set(key, value) })
+	err := s.skip(string(key))
 	if err == nil {
 		s.of.votes.storedBytes(string(key), value)
 	}
@@ -100,12 +105,22 @@ func (s stableStore) Set(key, value []byte) error {
 }
 
 func (s stableStore) SetUint64(key []byte, value uint64) error {
-	s.of.unwritten.wait(math.MaxUint64)
-	err := s.of.writes.write("set "+string(key), func() error { return s.StableStore.SetUint64(key, value) })
+	err := s.setNumber(string(key), value)
 	if err == nil {
 		s.of.votes.storedNumber(string(key), value)
 	}
 	return err
+}
+
+func (s stableStore) setNumber(key string, term uint64) error {
+	if key == storedVoteTerm && term == s.of.ownVote {
+		return s.skip(key) // it is written with the term
+	}
+	s.of.unwritten.wait(math.MaxUint64)
+	if key == StoredTerm {
+		return s.storeTerm(term)
+	}
+	return s.write(key, term)
 }
 
 // snapshotStore wraps raft's snapshot store, so that a failed write stops the server (failStop). A

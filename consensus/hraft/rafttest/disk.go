@@ -30,6 +30,13 @@ func (d *Disk) Change(change func()) {
 	change()
 }
 
+// WriteTime returns Delay.
+func (d *Disk) WriteTime() time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.Delay
+}
+
 func (d *Disk) write() error {
 	d.mu.Lock()
 	delay, hold, err := d.Delay, d.Hold, d.Fail
