@@ -8,7 +8,8 @@ import (
 )
 
 // unverifiedTimeouts is how many election timeouts a server with an unverified log (see verification.go)
-// withholds its vote at most for each reason, so that a server with a newer log can win.
+// withholds its vote at most for each reason, so that a server with a newer log can win. If elections
+// take longer, it waits for that server as many times as long (Node.electionTime).
 const unverifiedTimeouts = 10
 
 // CheckLog reports whether this server's vote counts for a candidate. If this server's log is unverified (it
@@ -26,13 +27,18 @@ func (n *Node) CheckLog(ctx context.Context, c Candidate) LogStatus {
 }
 
 // logCheck has the reasons to withhold an unverified vote.
-type logCheck struct{ longerLog, fewVoters bool }
+type logCheck struct {
+	longerLog, fewVoters bool
+	electionTime         time.Duration
+}
 
 // statusAfterTimeouts waives each reason after unverifiedTimeouts, because it could block elections forever: the
 // server with the newer log may be unable to win, or the network may be partitioned.
 func (n *Node) statusAfterTimeouts(d logCheck) LogStatus {
-	limit := unverifiedTimeouts * n.cfg.ElectionTimeout
-	if d.longerLog && n.verification.longerLog.mustWait(limit) || d.fewVoters && n.verification.fewVoters.mustWait(limit) {
+	if d.longerLog && n.verification.longerLog.mustWait(unverifiedTimeouts*d.electionTime) {
+		return LogSuspect
+	}
+	if d.fewVoters && n.verification.fewVoters.mustWait(unverifiedTimeouts*n.cfg.ElectionTimeout) {
 		return LogSuspect
 	}
 	return LogBestKnown
@@ -53,7 +59,7 @@ func (n *Node) compareLogs(ctx context.Context, c Candidate) logCheck {
 		}
 	}
 	answers := n.askMembers(ctx, members, n.farthest(), n.verification.fewVoters.isOver(unverifiedTimeouts*n.cfg.ElectionTimeout))
-	d := logCheck{fewVoters: !n.majorityAnswered(members, answers)}
+	d := logCheck{fewVoters: !n.majorityAnswered(members, answers), electionTime: n.electionTime(answers)}
 	for id, a := range answers {
 		isVoter := hasVoter(c.Members, id) || !a.Standby
 		d.longerLog = d.longerLog || isVoter && a.LogEnd.Compare(c.LogEnd) > 0

@@ -16,7 +16,7 @@ import (
 type ServerID = raft.ServerID
 
 // Config is the configuration of a Node. Start from DefaultConfig and set every field that it
-// leaves empty. Only Metrics, Changes, BeforeApply, Observe and Confirmed are optional.
+// leaves empty. Only DiskDelay, Metrics, Changes, BeforeApply, Observe and Confirmed are optional.
 type Config struct {
 	// Config configures the server of the Raft library: its id, transport, stores and timeouts.
 	hraft.Config
@@ -52,6 +52,10 @@ type Config struct {
 	// restore, it also provides a lower limit for fencing tokens (Node.jumpTokens) and an unused
 	// Raft term (Node.unusedTerm).
 	Wall func() time.Time
+
+	// DiskDelay returns how long a sync takes on the disk of the stores, even if nothing is being stored. It
+	// returns 0 if that is not known, and must not block.
+	DiskDelay func() time.Duration
 
 	// QueueMax is the maximum number of queued proposals; default 4096. Proposals with Vital set,
 	// such as releases, have a separate limit, ten times as high.

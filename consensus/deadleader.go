@@ -1,7 +1,9 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
+	"math/bits"
 	"slices"
 	"sync"
 	"time"
@@ -26,12 +28,25 @@ import (
 //
 // Two voters may both rank themselves first, if the dead leader's last entry is still being written
 // while they compare logs. To break the tie, each also waits ElectionTimeout/placesPerTimeout for
-// every voter before it in the member list. That is long enough to store a vote and send it.
+// every voter before it in the member list. That is long enough to send a request for votes, which
+// waits for no disk (hraft/early_vote.go).
 const (
 	turnsPerTimeout  = 5
 	tripsPerTurn     = 3
 	placesPerTimeout = 50
 )
+
+// fastDisk is the delay below which disks rank as equally fast.
+const fastDisk = 25 * time.Millisecond
+
+// compareDelays orders two disks by how often their delay is double that of a fast one, so that similar disks
+// are mostly equal. A delay of 0 is unknown, and equals any other, as older releases rank them.
+func compareDelays(a, b time.Duration) int {
+	if a == 0 || b == 0 {
+		return 0
+	}
+	return bits.Len64(uint64(a/fastDisk)) - bits.Len64(uint64(b/fastDisk))
+}
 
 // LeaderLost starts an early election, in the background, if the leader is gone. Call it when this
 // agent's link to the leader breaks. hasEnded must report whether the leader of the given term has
@@ -48,11 +63,23 @@ func (n *Node) LeaderLost(leader ServerID, hasEnded func(ctx context.Context, te
 		// Both questions travel together, which saves a round trip.
 		agreed := make(chan bool, 1)
 		go func() { agreed <- n.majorityMisses(ctx, leader, term) }()
-		wait, starts := n.turn(ctx, leader, term, false)
-		if <-agreed && starts {
+		idle := n.awaitAppend()
+		wait, starts := n.turn(context.Background(), leader, term, false)
+		if <-agreed && idle && starts {
 			n.replace(wait, leader, term, false)
 		}
 	})
+}
+
+// awaitAppend waits until the leader's last entries are stored. Until then this server could neither rank its
+// log nor become a candidate, and it would miss that another has. It returns false if the disk hangs.
+func (n *Node) awaitAppend() bool {
+	for began := time.Now(); n.raft.Appending(); {
+		if time.Since(began) > n.cfg.ApplyTimeout || !n.pause(catchUpPause) {
+			return false
+		}
+	}
+	return true
 }
 
 // finding records when this server detected that a term's leader was gone. It expires after one
@@ -131,8 +158,8 @@ func (n *Node) replace(wait time.Duration, leader ServerID, term uint64, silent 
 }
 
 // turn returns how long this server should wait before it starts an election. Voters with a newer
-// log go first; among equal logs, the order of the list of members decides. Voters that no longer
-// follow the leader are skipped: they may be candidates already, and Raft cannot restart a
+// log go first, then those with a faster disk, and then the order of the list of members decides. Voters
+// that no longer follow the leader are skipped: they may be candidates already, and Raft cannot restart a
 // candidate's election.
 //
 // starts is false if this server is not a voter, or if no majority answers. If silent is true, only
@@ -158,10 +185,10 @@ func (n *Node) turn(ctx context.Context, leader ServerID, term uint64, silent bo
 	if proofs < n.majority() {
 		return 0, false
 	}
-	turn, end := 0, n.LogEnd()
+	turn, end, delay := 0, n.LogEnd(), n.DiskDelay()
 	for i, s := range servers {
 		a, ok := answers[s.ID]
-		if more := a.LogEnd.Compare(end); ok && a.Leader == leader && (more > 0 || more == 0 && i < place) {
+		if ok && a.Leader == leader && cmp.Or(a.LogEnd.Compare(end), compareDelays(delay, a.DiskDelay), place-i) > 0 {
 			turn++
 		}
 	}

@@ -234,3 +234,38 @@ func TestLoserOfAFastElectionFollows(t *testing.T) {
 		})
 	}
 }
+
+// The first voter in the list has a slow disk. It would get all votes, and then keep the cluster waiting.
+func TestDeadLeaderIsReplacedByAFastVoter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := patientCluster(t, 5)
+		defer c.closePatient()
+		for _, m := range c.members {
+			m.setWriteTime(time.Millisecond)
+		}
+		old, _ := c.leader()
+		time.Sleep(2 * time.Second)
+		c.followers(old)[0].setWriteTime(time.Second)
+		c.replacesAtOnce()
+	})
+}
+
+// The leader dies while both followers write its last entry. If they took their turns meanwhile, both
+// would become candidates when the writes end.
+func TestDeadLeaderIsReplacedAfterItsLastWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := patientCluster(t, 3)
+		defer c.closePatient()
+		old, l := c.leader()
+		time.Sleep(2 * time.Second)
+		for _, m := range c.followers(old) {
+			m.setWriteTime(600 * time.Millisecond)
+		}
+		go propose(t, l, acquire("last"))
+		time.Sleep(10 * time.Millisecond)
+		c.dies(old)
+		if _, next := c.leader(old); next.Term() != l.Term()+1 {
+			t.Errorf("term %d follows term %d", next.Term(), l.Term())
+		}
+	})
+}

@@ -26,6 +26,7 @@
 //     the queue and commits it as one log entry (apply.go). This is called a round (round.go).
 //   - Leadership.Confirm asks the voters whether this node still leads (confirm.go).
 //   - Voters measure their round trips (peers.go), and timeouts allow for those (distance.go).
+//   - An election gets more time if disks, or anything else, make votes slow (ballots.go).
 //   - Rounds overlap if the voters are far apart (far.go).
 //   - A leader that cannot commit steps down (giveup.go).
 //   - If the leader's process dies, another voter starts an election at once (deadleader.go). If
@@ -48,8 +49,8 @@
 //   - watchPeers keeps one more goroutine for each other voter, which measures the round trip to it.
 //
 // Others run for a short time: one that waits for a raft future, one that starts confirm rounds
-// while a caller waits for one, one for each round that overlaps others, one for each voter that is
-// being asked, and those that run a blocking call which needs a timeout. All remaining goroutines
+// while a caller waits for one, one for each round that overlaps others, one for each ballot, one for
+// each voter that is being asked, and those that run a blocking call which needs a timeout. All remaining goroutines
 // belong to package hraft or to the library.
 //
 // Among near voters, one round is in flight at a time, and among far ones up to four (flight.go).

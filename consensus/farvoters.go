@@ -14,12 +14,15 @@ import (
 const earlyTrips = 3 + tripsPerTurn
 
 // postponeElections keeps a follower from becoming a candidate by Raft's timer, until an early election
-// has had its time. It returns when the node closes.
+// has had its time. It also ends the extra time of ballots (ballots.go). It returns when the node closes.
 func (n *Node) postponeElections() {
 	// Without this, all voters would become candidates at once if the early election fails.
 	jitter := rand.N(n.cfg.HeartbeatTimeout)
 	for wait := time.Duration(0); n.pause(wait); {
 		_, leader := n.raft.LeaderWithID()
+		if leader != "" {
+			n.ballots.forgetLate()
+		}
 		trip, timeout := n.electionTrip(leader), n.cfg.HeartbeatTimeout
 		if wait = farEvery; trip > 0 {
 			wait = timeout / 10

@@ -231,7 +231,7 @@ func (a asker) AskTerm(ctx context.Context, to ServerID, addr string) (uint64, e
 
 func (a asker) AskVoter(ctx context.Context, to ServerID, _ string, candidate *Candidate) (Voter, error) {
 	return question(ctx, a.c, a.from, to, func(n *Node) Voter {
-		v := Voter{LogEnd: n.LogEnd(), SilentIn: n.SilentIn()}
+		v := Voter{LogEnd: n.LogEnd(), SilentIn: n.SilentIn(), Electing: n.Electing(), DiskDelay: n.DiskDelay()}
 		v.Leader, _ = n.LeaderAddr()
 		own := n.candidate(0, 0)
 		v.Standby = len(own.Members) > 0 && !hasVoter(own.Members, to)

@@ -27,7 +27,7 @@ func (n *Node) noteApplied() {
 	for n.pause(noteEvery) {
 		n.LogVerified()
 		applied := n.raft.AppliedIndex()
-		if applied <= noted {
+		if applied <= noted || n.raft.Voting() { // raft.db makes one write at a time, and an election must not wait
 			continue
 		}
 		err := n.raft.Write("store the applied index", func() error { return n.cfg.Stable.SetUint64([]byte(storedApplied), applied) })

@@ -38,6 +38,7 @@ type Node struct {
 
 	contacts     contacts
 	peers        peers
+	ballots      ballots
 	verification verification
 	staleVoters  staleVoters
 	// leaderDied is the last term in which this node started an early election to replace a dead or
@@ -81,6 +82,7 @@ func Open(cfg Config) (*Node, error) {
 		log:       cfg.Log.With(key.Component, "consensus"),
 		timed:     timedEntries{all: make(map[*byte]*entryTimes)},
 		peers:     peers{known: make(map[ServerID]*peer)},
+		ballots:   ballots{timeout: cfg.ElectionTimeout, late: make(map[ServerID]lateAnswer)},
 		notify:    make(chan bool, 1),
 		changed:   make(chan struct{}, 1),
 		probes:    make(chan struct{}),
@@ -137,6 +139,9 @@ func (n *Node) start() (err error) {
 		Log: n.log, Notify: n.notify, Fatal: n.fatal, Go: n.spawn, Closing: n.closing,
 		RefuseCut: n.refuseCut, Stored: n.timed.stored, Far: n.leadsFar, RoundTrip: n.farthest,
 	})
+	if t, ok := n.cfg.Transport.(busyTransport); ok && err == nil {
+		t.SetBusyAnswer(n.raft.AnswerBusy)
+	}
 	return err
 }
 

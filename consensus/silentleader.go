@@ -48,7 +48,7 @@ func (n *Node) replaceSilent() {
 	for n.pause(max(n.silentAfter()-n.unheard(), n.cfg.HeartbeatTimeout/20)) {
 		_, leader := n.raft.LeaderWithID()
 		term, ok := n.mayReplace(leader)
-		if !ok || !n.leaderIsSilent() {
+		if !ok || !n.leaderIsSilent() || n.raft.Appending() {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), n.cfg.ElectionTimeout)

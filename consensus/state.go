@@ -14,8 +14,8 @@ import (
 // it has a log, a snapshot or a term.
 func (n *Node) HasState() bool { return n.raft.LastIndex() > 0 || n.raft.CurrentTerm() > 0 }
 
-// Term returns raft's current term, which is already on disk. Agents report it when a leader
-// confirms its leadership (design section 5).
+// Term returns raft's current term. This server has not voted in a higher one. Agents report it when
+// a leader confirms its leadership (design section 5).
 func (n *Node) Term() uint64 { return n.raft.CurrentTerm() }
 
 // LeaderAddr returns the id and address of the leader, as far as this replica knows. Both

@@ -1,12 +1,19 @@
 package consensus
 
-import "github.com/hashicorp/raft"
+import (
+	"github.com/hashicorp/raft"
+
+	"github.com/raftlock/raftlock/consensus/hraft"
+)
 
 // preVoting is what a node needs of a transport.
 type preVoting interface {
 	raft.Transport
 	raft.WithPreVote
 }
+
+// busyTransport can answer heartbeats while Raft waits for the disk. *hraft.Transport implements it.
+type busyTransport interface{ SetBusyAnswer(hraft.BusyAnswer) }
 
 // transport wraps the Raft transport with these rules: a leader that has stepped down sends nothing
 // (giveup.go), a server without a vote gets some entries only after their commit (nonvoter.go), and
@@ -24,7 +31,7 @@ func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raf
 	t.node.contacts.sends(id, q)
 	defer t.node.contacts.ended(q)
 	err := t.preVoting.AppendEntries(id, to, q, a)
-	if err == nil {
+	if err == nil && !hraft.IsBusyAnswer(a) { // a follower whose disk hangs must not look well
 		t.node.contacts.answered(id, q, a)
 	}
 	return err

@@ -3,6 +3,7 @@ package consensus
 import (
 	"cmp"
 	"sync/atomic"
+	"time"
 )
 
 // This file protects against restored disks. Raft assumes that voters never lose a vote or an
@@ -65,6 +66,10 @@ type Voter struct {
 	// SilentIn is the term whose leader the voter considers dead or silent (Node.SilentIn). It is 0
 	// if there is none, or if the voter's version does not report it.
 	SilentIn uint64
+	// Electing and DiskDelay are the results of the voter's methods of those names. They are zero if its
+	// version does not report them.
+	Electing  bool
+	DiskDelay time.Duration
 }
 
 // verification tracks whether this node has verified its log.
@@ -82,7 +87,6 @@ type verification struct {
 	// Timers for the two reasons to withhold a vote: another voter has a newer log than the
 	// candidate, or too few voters answer (see CheckLog).
 	longerLog, fewVoters reasonToWait
-	preVotes             preVotes
 }
 
 // LogVerified reports whether this server's log is known to have lost no committed entries, as it

@@ -99,6 +99,8 @@ type exchange struct {
 	// heartbeat is true if HeartbeatsOnly lets the question pass.
 	heartbeat bool
 	timeout   time.Duration
+	// diskTimeout replaces timeout while the other host has the question, and is writing to its disk.
+	diskTimeout time.Duration
 	// If quit is closed, the caller stops waiting, with the error errQuit.
 	quit    <-chan struct{}
 	errQuit error
@@ -175,7 +177,7 @@ func (w *World) exchange(x *exchange) (any, error) {
 const noRoute = time.Millisecond
 
 func (w *World) await(x *exchange, c *call) (any, error) {
-	deadline := time.After(x.timeout)
+	began, deadline := time.Now(), time.After(x.timeout)
 	answer := c.answer
 	if x.prompt {
 		answer = nil // World.serve sends it back
@@ -188,13 +190,23 @@ func (w *World) await(x *exchange, c *call) (any, error) {
 		case r := <-c.done:
 			return r.Response, r.Error
 		case <-deadline:
-			return nil, ErrTimeout
+			if time.Since(began) >= x.diskTimeout || !w.waitsForDisk(c) {
+				return nil, ErrTimeout
+			}
+			deadline = time.After(x.timeout)
 		case <-x.quit:
 			return nil, x.errQuit
 		case <-x.ended():
 			return nil, x.ctx.Err()
 		}
 	}
+}
+
+// waitsForDisk reports whether the call's server has received it, and is writing to its disk.
+func (w *World) waitsForDisk(c *call) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return c.server != nil && !c.server.down && len(c.server.volume.inFlight) > 0
 }
 
 // repeat makes the question arrive a second time, if the network draws that (see

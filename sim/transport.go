@@ -7,11 +7,17 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlock/raftlock/consensus/hraft"
 )
 
 // consumerMax is how many RPCs can be queued for a raft node's main loop. Further ones
 // wait on goroutines of their own.
 const consumerMax = 64
+
+// raftTimeout is the real transport's limit for a message. Net.RPCTimeout is much shorter, because it
+// stands for TCP, which would soon send a lost message again.
+const raftTimeout = 10 * time.Second
 
 // transport is a raft.Transport for one incarnation.
 type transport struct {
@@ -24,8 +30,9 @@ type transport struct {
 	dead chan struct{}
 
 	once      sync.Once
-	mu        sync.Mutex // guards heartbeat
+	mu        sync.Mutex // guards the rest
 	heartbeat func(raft.RPC)
+	busy      hraft.BusyAnswer
 }
 
 // Transport returns a raft transport for the host's current incarnation, at the host's
@@ -97,6 +104,29 @@ func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) {
 	t.heartbeat = f
 }
 
+// SetBusyAnswer does the same as that of hraft.Transport.
+func (t *transport) SetBusyAnswer(answer hraft.BusyAnswer) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.busy = answer
+}
+
+// answersBusy reports whether a request was a heartbeat, and is answered beside a write.
+func (t *transport) answersBusy(r raft.RPC) bool {
+	t.mu.Lock()
+	busy := t.busy
+	t.mu.Unlock()
+	q, isAppend := r.Command.(*raft.AppendEntriesRequest)
+	if busy == nil || !isAppend {
+		return false
+	}
+	a := busy(q)
+	if a != nil {
+		r.Respond(a, nil)
+	}
+	return a != nil
+}
+
 func (t *transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
@@ -163,13 +193,13 @@ func ask[R any](t *transport, addr raft.ServerAddress, m rpc, r *R) error {
 	}
 	response, err := t.w.exchange(&exchange{
 		from: t.inc, addr: string(addr), kind: m.kind, reply: m.kind + "-reply", heartbeat: m.heartbeat,
-		timeout: t.w.Net.RPCTimeout * max(m.slow, 1), quit: t.dead, errQuit: ErrDead,
+		timeout: t.w.Net.RPCTimeout * max(m.slow, 1), diskTimeout: raftTimeout, quit: t.dead, errQuit: ErrDead,
 		serve: func(server *incarnation, answer chan<- raft.RPCResponse) bool {
 			return t.w.serveRPC(server, m, answer)
 		},
 		quick: func(server *incarnation, answer chan<- raft.RPCResponse) bool {
 			to, r := t.w.raftOf(server, m, answer)
-			return to != nil && !(m.heartbeat && to.handler() != nil) && to.offer(r)
+			return to != nil && !(m.heartbeat && to.handler() != nil) && (to.answersBusy(r) || to.offer(r))
 		},
 	})
 	if err != nil {

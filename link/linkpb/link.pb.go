@@ -4892,7 +4892,7 @@ type RaftServer struct {
 	NoRoom bool `protobuf:"varint,32,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"`
 	// It is in contact with the leader, but not with most of the other followers.
 	CutOff bool `protobuf:"varint,33,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
-	// The answering leader finds that its disk is too slow for an election. Leaders up to release
+	// The answering leader finds that its disk would delay a failover. Leaders up to release
 	// 0.5.0 leave it unset.
 	SlowWrites *bool `protobuf:"varint,34,opt,name=slow_writes,json=slowWrites,proto3,oneof" json:"slow_writes,omitempty"`
 	// As in HelloServer, if the answering leader has had a link to its agent.
@@ -5282,9 +5282,15 @@ type TermAnswer struct {
 	// send 0.
 	SilentIn uint64 `protobuf:"varint,10,opt,name=silent_in,json=silentIn,proto3" json:"silent_in,omitempty"`
 	// Answers Term.connect: the server ids of the voters whose hosts accept no connection.
-	Unreachable   []string `protobuf:"bytes,11,rep,name=unreachable,proto3" json:"unreachable,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Unreachable []string `protobuf:"bytes,11,rep,name=unreachable,proto3" json:"unreachable,omitempty"`
+	// Answers Term.election: the member is storing a vote, or is a candidate that waits for a slow one.
+	// Agents up to 0.10.0 leave it unset.
+	Electing bool `protobuf:"varint,12,opt,name=electing,proto3" json:"electing,omitempty"`
+	// Answers Term.election: how long the member's latest test write took, or has taken so far. Agents
+	// up to 0.10.0 send 0.
+	DiskDelayNanos uint64 `protobuf:"varint,13,opt,name=disk_delay_nanos,json=diskDelayNanos,proto3" json:"disk_delay_nanos,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *TermAnswer) Reset() {
@@ -5392,6 +5398,20 @@ func (x *TermAnswer) GetUnreachable() []string {
 		return x.Unreachable
 	}
 	return nil
+}
+
+func (x *TermAnswer) GetElecting() bool {
+	if x != nil {
+		return x.Electing
+	}
+	return false
+}
+
+func (x *TermAnswer) GetDiskDelayNanos() uint64 {
+	if x != nil {
+		return x.DiskDelayNanos
+	}
+	return 0
 }
 
 // LogEnd is the last entry of a Raft log. Of two logs, the one with the higher last term is newer.
@@ -6418,7 +6438,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\brecovery\x18\n" +
 	" \x01(\v2 .raftlock.link.v1.RecoveryAnswerH\x00R\brecovery\x12 \n" +
 	"\vincarnation\x18\b \x01(\x04R\vincarnationB\b\n" +
-	"\x06answer\"\xec\x02\n" +
+	"\x06answer\"\xb2\x03\n" +
 	"\n" +
 	"TermAnswer\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1b\n" +
@@ -6432,7 +6452,9 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\astandby\x18\t \x01(\bR\astandby\x12\x1b\n" +
 	"\tsilent_in\x18\n" +
 	" \x01(\x04R\bsilentIn\x12 \n" +
-	"\vunreachable\x18\v \x03(\tR\vunreachable\"2\n" +
+	"\vunreachable\x18\v \x03(\tR\vunreachable\x12\x1a\n" +
+	"\belecting\x18\f \x01(\bR\belecting\x12(\n" +
+	"\x10disk_delay_nanos\x18\r \x01(\x04R\x0ediskDelayNanos\"2\n" +
 	"\x06LogEnd\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\"\xec\x01\n" +

@@ -46,7 +46,7 @@ func (s *Server) AnswerTerm(ctx context.Context, q *linkpb.Term) *linkpb.TermAns
 	}
 	end := node.LogEnd()
 	out.LogEnd = &linkpb.LogEnd{Term: end.Term, Index: end.Index}
-	out.SilentIn = node.SilentIn()
+	out.SilentIn, out.Electing, out.DiskDelayNanos = node.SilentIn(), node.Electing(), uint64(node.DiskDelay())
 	if c := q.Candidate; c != nil {
 		candidate := consensus.Candidate{LogEnd: consensus.LogEnd{Term: c.Term, Index: c.Index}}
 		for _, m := range q.CandidateMembers {

@@ -45,6 +45,9 @@ func (s *Server) AskVoter(ctx context.Context, server consensus.ServerID, addres
 		Standby:  t.Standby,
 		Leader:   consensus.ServerID(t.LeaderId),
 		SilentIn: t.SilentIn,
+		Electing: t.Electing,
+
+		DiskDelay: time.Duration(min(t.DiskDelayNanos, uint64(time.Hour))),
 	}, nil
 }
 

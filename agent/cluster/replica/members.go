@@ -77,7 +77,7 @@ func (l *leading) judge(servers []*linkpb.RaftServer, stateBytes int64) {
 		v := vitals.Judge(servers, m, stateBytes, before[m.ServerId].Verdict)
 		l.verdicts[m.ServerId] = verdict{v, m.CutOff}
 		m.Slow, m.SlowWrites, m.NoRoom = v.Slow, new(v.SlowWrites && m.Vitals != nil), v.NoRoom
-		m.Silent = m.Silent && !m.Slow // it answers no heartbeat of Raft while it writes
+		m.Silent = m.Silent && !m.Slow // what it answers during a write is no contact
 	}
 	maps.DeleteFunc(l.heard, func(id string, _ leader.Agent) bool {
 		_, member := l.verdicts[id]

@@ -173,6 +173,17 @@ func (m *Meter) DiskHangs() bool {
 	return !m.writing.IsZero() && time.Since(m.writing) >= hangsAfter
 }
 
+// DiskDelay returns how long the latest test write took, or how long the current one has taken if that is more.
+// Unlike the median in Report, it follows a change at once.
+func (m *Meter) DiskDelay() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.writing.IsZero() {
+		return m.disk[samples-1]
+	}
+	return max(m.disk[samples-1], time.Since(m.writing))
+}
+
 // Report returns the latest measurements.
 func (m *Meter) Report() *linkpb.Vitals {
 	m.mu.Lock()

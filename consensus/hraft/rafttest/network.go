@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -84,6 +85,7 @@ type Transport struct {
 	rpcs   chan raft.RPC
 	once   sync.Once
 	closed chan struct{}
+	busy   atomic.Pointer[func(*raft.AppendEntriesRequest) *raft.AppendEntriesResponse]
 }
 
 // Listen returns a new Transport at addr, replacing any earlier one.
@@ -105,6 +107,22 @@ func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.Server
 
 // SetHeartbeatHandler does nothing: heartbeats arrive like all other messages.
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
+
+// SetBusyAnswer does the same as that of hraft.Transport.
+func (t *Transport) SetBusyAnswer(answer func(*raft.AppendEntriesRequest) *raft.AppendEntriesResponse) {
+	t.busy.Store(&answer)
+}
+
+// inbox returns where a request goes: to raft, or nowhere if it is a heartbeat that was answered beside a write.
+func (t *Transport) inbox(request any, answers chan<- raft.RPCResponse) chan<- raft.RPC {
+	if q, ok := request.(*raft.AppendEntriesRequest); ok && t.busy.Load() != nil {
+		if a := (*t.busy.Load())(q); a != nil {
+			answers <- raft.RPCResponse{Response: a}
+			return make(chan raft.RPC, 1)
+		}
+	}
+	return t.rpcs
+}
 
 func (t *Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
@@ -156,7 +174,7 @@ func call[A any](t *Transport, to raft.ServerAddress, q any, a *A, data io.Reade
 	}
 	answers := make(chan raft.RPCResponse, 1)
 	select {
-	case peer.rpcs <- raft.RPC{Command: q, Reader: data, RespChan: answers}:
+	case peer.inbox(q, answers) <- raft.RPC{Command: q, Reader: data, RespChan: answers}:
 	case <-timeout.C:
 		return ErrLost
 	case <-peer.closed:
