@@ -19,7 +19,7 @@ import (
 const (
 	// namedMax is how many agents one message lists.
 	namedMax = 7
-	// electionOverdue is how long a majority may need to elect a leader. Log verification can take 10 s of it.
+	// electionOverdue is how long a majority may need to elect a leader. Log verification can take 10 s of it, or more on slow disks.
 	electionOverdue = 15 * time.Second
 )
 
@@ -33,7 +33,8 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 		members = &linkpb.MembersAnswer{}
 	}
 	var causes []string
-	if a.ClusterID() != "" && a.Reach() != api.Reason_REASON_OK {
+	leaderless := a.ClusterID() != "" && a.Reach() != api.Reason_REASON_OK
+	if leaderless {
 		causes, obstacle = a.askVoters(ctx, members, leader != "")
 	} else {
 		causes, obstacle = a.blockedPorts(members), a.diskObstacle(members, a.router.Leader().ServerID)
@@ -47,6 +48,11 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 		m.Name = a.nameOfMember(m)
 		if m.Stalled = m.Stalled || m.ServerId == a.ServerID() && a.vitals.DiskHangs(); m.Stalled {
 			causes = append(causes, "the disk of "+m.Name+" hangs")
+		}
+		if leaderless && m.ServerId == a.ServerID() && !m.Stalled && !m.Slow { // only a leader sets Slow
+			if delay := a.vitals.DiskDelay(); delay > linkpb.WriteMax {
+				causes = append(causes, slowDisk(m.Name, delay))
+			}
 		}
 		if m.Voter && !m.Counts() && !m.Silent && !m.Stalled { // those two show as missing
 			causes = append(causes, m.Name+" does not count: "+m.WhyNotCounted())
@@ -67,6 +73,10 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	return members, obstacle
 }
 
+func slowDisk(name string, delay time.Duration) string {
+	return fmt.Sprintf("the disk of %s is slow: a write takes %v", name, delay.Round(time.Millisecond))
+}
+
 // ailments says what is wrong with the host of a member that answers.
 func ailments(m *linkpb.RaftServer, stateBytes uint64) (causes []string) {
 	v := m.Vitals
@@ -74,7 +84,7 @@ func ailments(m *linkpb.RaftServer, stateBytes uint64) (causes []string) {
 	switch {
 	case !m.Slow || m.Stalled:
 	case disk > 2*cpu: // waiting for a CPU prolongs a write too
-		causes = append(causes, fmt.Sprintf("the disk of %s is slow: a write takes %v", m.Name, disk))
+		causes = append(causes, slowDisk(m.Name, disk))
 	default:
 		causes = append(causes, fmt.Sprintf("%s is short of CPU time: its agent waits %v for a CPU", m.Name, cpu))
 	}

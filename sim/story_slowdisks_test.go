@@ -1,26 +1,26 @@
 package sim
 
 import (
+	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 )
 
-// All disks are so slow that no election would succeed, so the leader must stay. The followers can be
+// All disks are so slow that no voter counts, so a drained leader stays. The followers can be
 // drained and repaired one after another, and then the leader.
 func TestStoryDrainAmongVerySlowDisks(t *testing.T) {
 	story(t, func(c *Cluster) {
 		leader, term, others := c.settledLeader()
 		a := c.open(c.Forwarders[0], "a", 10*time.Second)
-		// A follower answers no heartbeat while it writes, and its last answer can be 150 ms old by
-		// then. So a write of 600 ms can outlast the leader's lease of 750 ms.
 		for i, m := range c.Voters {
-			m.Host.Disk.SetDelay(time.Duration(550+15*i) * time.Millisecond)
+			m.Host.Disk.SetDelay(time.Duration(550+50*i) * time.Millisecond)
 		}
 		time.Sleep(15 * time.Second)
 		c.drain(leader)
 		time.Sleep(15 * time.Second)
-		if r := c.drain(leader); r.Ready || !strings.Contains(strings.Join(r.Outlook, "\n"), "too slow for an election") {
+		if r := c.drain(leader); r.Ready || !strings.Contains(strings.Join(r.Outlook, "\n"), "would delay a failover") {
 			c.Fatal("the drain of the leader: %v", r)
 		}
 		leader.Agent().Sessions().CancelDrain()
@@ -33,5 +33,52 @@ func TestStoryDrainAmongVerySlowDisks(t *testing.T) {
 			m.Host.Restart()
 		}
 		c.Wait(30*time.Second, "end of the leader's drain", func() bool { return c.drain(leader).Ready })
+	}, asShipped(3))
+}
+
+// Both followers hang in a write, and answer heartbeats beside it. That keeps the leader for a while, but it
+// commits nothing, and does not take the followers for well.
+func TestStoryHeartbeatsBesideAHungWrite(t *testing.T) {
+	story(t, func(c *Cluster) {
+		leader, term, others := c.settledLeader()
+		for _, m := range others {
+			m.Host.Disk.Stall(time.Hour)
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), 1500*time.Millisecond)
+		defer cancel()
+		if c.plainCallers(c.Forwarders[0])(ctx, "lock", 0) {
+			c.Fatal("a lock was granted")
+		}
+		c.mustStillLead(leader, term)
+		for _, s := range leader.Agent().Raft().Members().Servers {
+			if s.ServerId != leader.Agent().ServerID() && s.Counts() {
+				c.Fatal("%s counts", s.ServerId)
+			}
+		}
+	}, asShipped(3))
+}
+
+// Only a leader judges the voters' speed. Without one, an agent still names its own disk.
+func TestStorySlowDiskIsNamedWithoutALeader(t *testing.T) {
+	story(t, func(c *Cluster) {
+		leader, _, others := c.settledLeader()
+		survivor := others[0]
+		leader.Host.Crash()
+		others[1].Host.Crash()
+		namesDisk := func() bool {
+			time.Sleep(10 * time.Second)
+			members, _ := survivor.Agent().Survey(context.Background(), "")
+			return slices.ContainsFunc(members.Outlook, func(line string) bool {
+				return strings.HasPrefix(line, "the disk of "+survivor.Host.Name+" is slow: a write takes 30")
+			})
+		}
+		survivor.Host.Disk.SetDelay(300 * time.Millisecond)
+		if !namesDisk() {
+			c.Fatal("the slow disk is not named")
+		}
+		survivor.Host.Disk.SetDelay(0)
+		if namesDisk() {
+			c.Fatal("it is still named")
+		}
 	}, asShipped(3))
 }

@@ -202,7 +202,7 @@ var table = []Metric{
 	{voterMissing, Gauge, "", []Label{{Name: "voter"}},
 		"At the leader, for each voter by name: 1 if it does not answer, sends no heartbeats, or its disk hangs; otherwise 0."},
 	{voterUncounted, Gauge, "", []Label{{Name: "voter"}},
-		"At the leader, for each voter by name: 1 if it is missing, lags by over 3 s, has not verified its log, has a disk that is full or too slow for an election, or is cut off from the other followers; otherwise 0."},
+		"At the leader, for each voter by name: 1 if it is missing, lags by over 3 s, has not verified its log, has a disk that is full or slow, or is cut off from the other followers; otherwise 0."},
 	{voterSlow, Gauge, "", []Label{{Name: "voter"}},
 		"At the leader, for each voter by name: 1 if its disk or CPU delay is above 100 ms and five times that of a majority of the voters, or above 500 ms; otherwise 0."},
 	{machineCritical, Gauge, "", []Label{{Name: "machine"}},

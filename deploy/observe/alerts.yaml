@@ -13,8 +13,8 @@ groups:
           severity: critical
         annotations:
           summary: No agent leads, so nobody gets a lock
-          description: An election takes up to 3 seconds, and this lasts longer. Locks that are held stay valid until they expire.
-          action: Run "raftlock status" on two hosts. If it says "no quorum" or gets no answer, start voters with their disks until a majority runs. If a Kubernetes node is dead, follow docs/dead-node.md. If the voters run, check the network between them (TCP 7950). Do not recover a cluster whose voters may still run or can come back.
+          description: An election takes seconds, and this lasts longer. Locks that are held stay valid until they expire.
+          action: Run "raftlock status" on two hosts. If it says "no quorum" or gets no answer, start voters with their disks until a majority runs. If a Kubernetes node is dead, follow docs/dead-node.md. If the voters run, check their disks, and the network between them (TCP 7950). Do not recover a cluster whose voters may still run or can come back.
           runbook: docs/alerts.md#raftlocknoleader
 
       - alert: RaftLockHostGetsNoLocks
@@ -113,7 +113,10 @@ groups:
           runbook: docs/alerts.md#raftlockmachineiscritical
 
       - alert: RaftLockVoterSlow
-        expr: max by (job, voter) (raftlock_voter_slow) == 1
+        # Only a leader judges the voters. Without one, each member's own measurement counts.
+        expr: |
+          max by (job, voter) (raftlock_voter_slow) == 1
+          or max by (job, voter) (label_replace(raftlock_disk_delay_seconds > 0.15 unless on (job) raftlock_voter_slow, "voter", "$1", "instance", "(.*)"))
         for: 1m
         labels:
           severity: warning

@@ -61,6 +61,9 @@ tests:
 
       - {series: 'raftlock_problem{job="disk hangs", instance="n1", problem="disk"}', values: 0x110 1x10}
       - {series: 'raftlock_voter_slow{job="slow voter", instance="n1", voter="n2"}', values: 0x110 1x10}
+      - {series: 'raftlock_disk_delay_seconds{job="slow voter", instance="n2"}', values: 0.3x120}
+      - {series: 'raftlock_disk_delay_seconds{job="slow and no leader", instance="n1"}', values: 0.3x120}
+      - {series: 'raftlock_disk_delay_seconds{job="slow and no leader", instance="n2"}', values: 0.01x120}
       - {series: 'raftlock_state_bytes{job="disk fills", instance="n1"}', values: 10x110 80x10}
       - {series: 'raftlock_state_max_bytes{job="disk fills", instance="n1"}', values: 100x120}
       - {series: 'raftlock_state_bytes{job="disk fills", instance="n2"}', values: 10x110 80x10}
@@ -106,6 +109,7 @@ tests:
           - {value: 1, labels: '{job="two clusters", alertname="RaftLockTwoClusters"}'}
           - {value: 1, labels: '{job="disk hangs", alertname="RaftLockAgentHasProblem"}'}
           - {value: 1, labels: '{job="slow voter", alertname="RaftLockVoterSlow"}'}
+          - {value: 1, labels: '{job="slow and no leader", alertname="RaftLockVoterSlow"}'}
           - {value: 1, labels: '{job="disk fills", alertname="RaftLockDiskNearlyFull"}'}
           - {value: 1, labels: '{job="a lock lost", alertname="RaftLockLocksLost"}'}
           - {value: 1, labels: '{job="agent down", alertname="RaftLockLocksLost"}'}

@@ -8,7 +8,7 @@ import (
 )
 
 // WriteMax is how long a voter's disk may take for a write. A failover that needs the voter waits for
-// many writes in a row, three of them within the election timeout.
+// up to ten writes in a row.
 const WriteMax = 150 * time.Millisecond
 
 // Counts reports whether the cluster can rely on this server when a voter fails: it is connected, can
@@ -49,15 +49,15 @@ func (m *RaftServer) Fault() string {
 	case m.Stalled:
 		return "its disk hangs"
 	case m.delaysElections():
-		return "its disk is too slow for an election: a write takes over " + WriteMax.String()
+		return "its disk is slow, and would delay a failover: a write takes over " + WriteMax.String()
 	case m.NoRoom:
 		return "its disk has no room for more locks"
 	}
 	return ""
 }
 
-// delaysElections reports whether the server votes, and its disk is too slow for an election. That takes
-// Slow too, so equally slow disks count up to the delay at which all are Slow and elections fail. A
+// delaysElections reports whether the server votes, and its disk would delay a failover. That takes
+// Slow too, so equally slow disks count up to the delay at which all are Slow. A
 // standby is not judged, because a slow vote is better than a missing one.
 func (m *RaftServer) delaysElections() bool {
 	if m.SlowWrites != nil {

@@ -8,7 +8,7 @@ import (
 )
 
 // The judged voter's disk takes each of the times in turn, in milliseconds. In want, "s" is slow, "w" is
-// too slow for an election, and "." is well.
+// slow enough to delay a failover, and "." is well.
 func TestVerdictsOnADisk(t *testing.T) {
 	for name, c := range map[string]struct {
 		others [2]time.Duration
