@@ -162,6 +162,15 @@ var faults = []fault{
 		x.length *= 4 // often long enough for a hand-over
 		x.lasting(func() { d.SetDelay(0) })
 	}},
+	{"slow disks", 1, false, func(x *strike) {
+		sync := x.upTo(800 * time.Millisecond)
+		undo := x.s.c.slowDisks(sync)
+		x.length *= 3 // often long enough for another fault, and an election
+		x.lasting(func() {
+			undo()
+			x.s.aftermath(syncsOfSnapshot * sync) // the writes that have begun stay slow
+		})
+	}},
 	{"slow CPU", 1, false, func(x *strike) { x.starve(x.member()) }},
 	{"slow CPU of the leader", 1, false, func(x *strike) {
 		x.length *= 4

@@ -11,9 +11,22 @@ import (
 
 // This file has the gray failures: the host is up and answers, but something in it is slow or silent.
 
-// SetDelay makes each write take that much longer. 0 ends it.
+// SetDelay makes each sync take that much longer. 0 ends it.
 func (d *Disk) SetDelay(delay time.Duration) {
-	d.change(fmt.Sprintf("delays writes by %v", delay), func() { d.delay = delay })
+	d.change(fmt.Sprintf("delays syncs by %v", delay), func() { d.delay = delay })
+}
+
+// slowDisks delays the syncs of all voters, until undo is called.
+func (c *Cluster) slowDisks(sync time.Duration) (undo func()) {
+	voters := c.voters()
+	slowDown(voters, sync)
+	return func() { slowDown(voters, 0) }
+}
+
+func slowDown(members []*Member, sync time.Duration) {
+	for _, m := range members {
+		m.Host.Disk.SetDelay(sync)
+	}
 }
 
 // SetCPUDelay makes the host wait that long for a CPU before it handles a message or the end of a

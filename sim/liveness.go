@@ -63,6 +63,11 @@ const (
 	releasedWithin = scheduleTTLMax*135/100 + time.Second
 
 	servedWithin = stalledWithin + electedWithin + linkedWithin + releasedWithin
+
+	// In a quarter of the schedules, each sync of each voter takes up to liveSyncMax meanwhile. Two elections,
+	// and the commits of all waiters one after the other, then add servedSyncs of them.
+	liveSyncMax = 400 * time.Millisecond
+	servedSyncs = 2*10 + 40
 )
 
 // live heals a majority of the voters and some other agents for good, and keeps the rest
@@ -85,6 +90,14 @@ func (s *Schedule) live() {
 	}
 	over, end := context.WithCancel(context.Background())
 	var undos []func()
+	within := servedWithin
+	if rng := c.W.Rand("liveness/disks"); rng.IntN(4) == 0 {
+		sync := time.Duration(rng.Int64N(int64(liveSyncMax)))
+		undo := c.slowDisks(sync)
+		undos = append(undos, undo, func() { s.aftermath(syncsOfSnapshot * sync) })
+		within += servedSyncs * sync
+		s.broken = append(s.broken, fmt.Sprintf("each sync takes %v", sync))
+	}
 	for _, m := range broken {
 		rng := c.W.Rand("liveness/" + m.Host.Name) // one for each host, because some ways use it later too
 		way := one(rng, ways)
@@ -95,7 +108,7 @@ func (s *Schedule) live() {
 	}
 	c.W.Logf("broken from now on: %v", s.broken)
 	began := c.W.Now()
-	ctx, cancel := context.WithTimeout(context.Background(), servedWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), within)
 	var served []chan error
 	for i, m := range healthy {
 		done := make(chan error, 1)
@@ -105,7 +118,7 @@ func (s *Schedule) live() {
 	}
 	for i, done := range served {
 		if err := <-done; err != nil && !c.awaitsVersion(healthy[i]) {
-			c.W.Fail("liveness: the waiter at %s was not served within %v: %v; broken: %v", healthy[i].Host, servedWithin, err, s.broken)
+			c.W.Fail("liveness: the waiter at %s was not served within %v: %v; broken: %v", healthy[i].Host, within, err, s.broken)
 		}
 	}
 	cancel()

@@ -16,9 +16,11 @@ const (
 // restored from a backup that is some seconds old, or a copy of the disk is started on a
 // new host. In most cases another host crashes at that moment, often the leader. Nothing
 // may be lost, because a voter that answers still has what the restored disk has
-// forgotten.
-func RunRestores(c *Cluster) *Schedule {
+// forgotten. Meanwhile each sync of each voter takes the given time longer.
+func RunRestores(c *Cluster, sync time.Duration) *Schedule {
 	return run(c, safety, 1, scheduleTTLs, func(s *Schedule) {
+		defer s.aftermath(syncsOfSnapshot * sync)
+		defer c.slowDisks(sync)()
 		for n := range restores {
 			s.c.W.Logf("trouble %d", n+1)
 			s.c.Checks.disturb(1)

@@ -4,13 +4,14 @@ import (
 	"strconv"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // TestRestores runs clusters whose disks are restored from older backups or copied to other
 // hosts. It runs RAFTLOCK_RESTORES clusters, one after the other. The first seed is
-// RAFTLOCK_SEED.
+// RAFTLOCK_SEED. Those with an odd seed have slow disks.
 func TestRestores(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()
@@ -20,7 +21,7 @@ func TestRestores(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := NewCluster(New(t, seed), ScheduleConfig())
 				defer c.Close()
-				s := RunRestores(c)
+				s := RunRestores(c, time.Duration(seed%2)*400*time.Millisecond)
 				t.Log(s.Faults)
 			})
 		})
