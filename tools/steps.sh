@@ -44,8 +44,8 @@ mkdir -p "$logs" || exit
 minutes() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
 
 # run NAME sets result. A step is a job of its own, so that Ctrl-C and its time limit end all its processes.
-# One package's tests get half of that limit. So even if they start late, Go names a test that hangs, and
-# prints its stacks, before the step is killed.
+# One package's tests get half of that limit. A limit is about three times the step's usual time, so Go names a
+# test that hangs, and prints its stacks, before the step is killed.
 run() {
 	local why status left_out=$logs/$1.left-out
 	# shellcheck disable=SC2086 # a list of checks
@@ -85,7 +85,7 @@ print_report() {
 			grep -a -m3 -E 'seed [0-9]+(: |, after )' "$logs/$name.log" # with -v, a simulation says why long before FAIL
 			grep -a -m3 '^FAIL.' "$logs/$name.log"
 			grep -a -m3 -A10 -E '^(--- FAIL|panic: |fatal error: |goleak: )' "$logs/$name.log" | grep -av '^ok  '
-			grep -a -m1 -A12 '^Fatal Python error: ' "$logs/$name.log"
+			sed -n '/^Fatal Python error: /,${/ in test_/{p;q}}' "$logs/$name.log"
 			sed -n '/^WARNING: DATA RACE/,${/^Goroutine /q;p}' "$logs/$name.log" # the stacks of both accesses
 			tail -n 4 "$logs/$name.log"
 		} | cut -c1-240
