@@ -15,8 +15,7 @@ import (
 // So a candidate restarts the library's timer while there is a reason to expect more votes:
 //
 //   - Its own vote is still being written, or a voter says that it is writing one.
-//   - A voter's answer to an earlier ballot came too late, whatever the cause, and as much time has not
-//     passed yet.
+//   - A voter answered an earlier ballot too late, whatever the cause. It now gets the time that it needed.
 //
 // No timer gets longer, and late answers are forgotten once there is a leader. So nothing stays slow when
 // the cause has gone.
@@ -176,7 +175,8 @@ const (
 	syncsPerElection = 6
 	// diskDelayMax is the slowest disk with which a ballot can be won in its time.
 	diskDelayMax = 2500 * time.Millisecond
-	// diskHangsFrom is the delay from which a disk is not just slow for a moment, and nobody waits for it.
+	// diskHangsFrom is the delay from which a disk counts as hung. It is above diskDelayMax, so that one slow
+	// write does not end the wait for a longer log.
 	diskHangsFrom = 2 * diskDelayMax
 )
 

@@ -8,8 +8,8 @@ import (
 )
 
 // unverifiedTimeouts is how many election timeouts a server with an unverified log (see verification.go)
-// withholds its vote at most for each reason, so that a server with a newer log can win. If elections
-// take longer, it waits for that server as many times as long (Node.electionTime).
+// withholds its vote at most for each reason, so that a server with a newer log can win. For a newer
+// log, it waits ten times Node.electionTime instead, which is longer on slow disks.
 const unverifiedTimeouts = 10
 
 // CheckLog reports whether this server's vote counts for a candidate. If this server's log is unverified (it

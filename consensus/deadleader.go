@@ -39,14 +39,8 @@ const (
 // fastDisk is the delay below which disks rank as equally fast.
 const fastDisk = 25 * time.Millisecond
 
-// compareDelays orders two disks by how often their delay is double that of a fast one, so that similar disks
-// are mostly equal. A delay of 0 is unknown, and equals any other, as older releases rank them.
-func compareDelays(a, b time.Duration) int {
-	if a == 0 || b == 0 {
-		return 0
-	}
-	return bits.Len64(uint64(a/fastDisk)) - bits.Len64(uint64(b/fastDisk))
-}
+// diskClass puts a delay into a class: below fastDisk, below twice that, below four times that, and so on.
+func diskClass(delay time.Duration) int { return bits.Len64(uint64(delay / fastDisk)) }
 
 // LeaderLost starts an early election, in the background, if the leader is gone. Call it when this
 // agent's link to the leader breaks. hasEnded must report whether the leader of the given term has
@@ -186,9 +180,17 @@ func (n *Node) turn(ctx context.Context, leader ServerID, term uint64, silent bo
 		return 0, false
 	}
 	turn, end, delay := 0, n.LogEnd(), n.DiskDelay()
+	byDisk := delay > 0 // only if all report their delays, because older releases do not rank by them
+	for _, a := range answers {
+		byDisk = byDisk && a.DiskDelay > 0
+	}
 	for i, s := range servers {
 		a, ok := answers[s.ID]
-		if ok && a.Leader == leader && cmp.Or(a.LogEnd.Compare(end), compareDelays(delay, a.DiskDelay), place-i) > 0 {
+		faster := 0
+		if byDisk {
+			faster = diskClass(delay) - diskClass(a.DiskDelay)
+		}
+		if ok && a.Leader == leader && cmp.Or(a.LogEnd.Compare(end), faster, place-i) > 0 {
 			turn++
 		}
 	}

@@ -13,8 +13,8 @@ import (
 // grants. The cause is a disk restored from a backup, or two servers running on copies of one disk.
 var ErrEntriesLost = errors.New("the cluster has lost entries that were committed: look for a voter's disk that was restored or copied")
 
-// The applied index is saved in the stable store every noteEvery, so that it survives a restart.
-// Older versions ignore the key.
+// The applied index is saved in the stable store every noteEvery, except during a vote, so that it
+// survives a restart. Older versions ignore the key.
 const (
 	storedApplied = "RaftLockApplied"
 	noteEvery     = time.Second

@@ -52,3 +52,26 @@ func TestLeaderIsSilentOnlyForSome(t *testing.T) {
 		}
 	})
 }
+
+// The leader falls silent while both followers write. If they took their turns meanwhile, both would become
+// candidates when the writes end.
+func TestSilentLeaderIsNotReplacedDuringAWrite(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := patientCluster(t, 3)
+		defer c.closePatient()
+		old, l := c.leader()
+		time.Sleep(2 * time.Second)
+		for _, m := range c.followers(old) {
+			m.setWriteTime(3 * time.Second)
+		}
+		go propose(t, l, acquire("last"))
+		time.Sleep(10 * time.Millisecond)
+		c.net.Cut(old.addr, c.addrs(old)...)
+		time.Sleep(2900 * time.Millisecond)
+		for _, m := range c.followers(old) {
+			if !m.node.leaderIsSilent() || m.node.leaderDied.Load() != 0 {
+				t.Errorf("%s hears the leader, or has taken its turn", m.id)
+			}
+		}
+	})
+}

@@ -59,3 +59,22 @@ func TestWaitingHeartbeatIsAnsweredOnceAWriteBegins(t *testing.T) {
 		}
 	})
 }
+
+// The main loop cuts the log's tail for a new leader. The head is cut beside it, after a snapshot.
+func TestOnlyACutOfTheTailMakesAFollowerBusy(t *testing.T) {
+	for index, busy := range map[uint64]bool{1: false, 3: true} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newTestDisk()
+			base, r := hungDeletes{testBase{d.db, d}, make(chan struct{})}, newRaft(DefaultConfig(), testHooks())
+			defer close(base.hold)
+			if err := base.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2}, {Index: 3}}); err != nil {
+				t.Fatal(err)
+			}
+			go func() { _ = logStore{base, r}.DeleteRange(index, index) }()
+			synctest.Wait()
+			if r.Appending() != busy {
+				t.Errorf("busy while entry %d is cut: %t", index, !busy)
+			}
+		})
+	}
+}

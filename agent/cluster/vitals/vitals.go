@@ -45,8 +45,9 @@ type Meter struct {
 	host Host
 	log  *slog.Logger
 
-	mu        sync.Mutex // guards the rest
-	writing   time.Time  // when the write in progress began, or zero
+	mu        sync.Mutex    // guards the rest
+	writing   time.Time     // when the write in progress began, or zero
+	lastWrite time.Duration // how long the last finished write took
 	disk, cpu delays
 	stateMax  *uint64 // nil: unknown
 	writeErr  error   // of the last test write
@@ -120,7 +121,7 @@ func (m *Meter) beginWrite() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.disk.add(took)
-		m.writing = time.Time{}
+		m.writing, m.lastWrite = time.Time{}, took
 	}()
 }
 
@@ -179,9 +180,9 @@ func (m *Meter) DiskDelay() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.writing.IsZero() {
-		return m.disk[samples-1]
+		return m.lastWrite
 	}
-	return max(m.disk[samples-1], time.Since(m.writing))
+	return max(m.lastWrite, time.Since(m.writing))
 }
 
 // Report returns the latest measurements.
