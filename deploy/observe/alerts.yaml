@@ -168,7 +168,7 @@ groups:
           severity: warning
         annotations:
           summary: The voters have elected a leader {{ $value }} times within an hour
-          description: During each election, nobody gets a lock for up to 3 seconds. The voters do not hear from the leader in time.
+          description: During each election, nobody gets a lock. The voters do not hear from the leader in time.
           action: Check the network between the voters, their disks, and whether their hosts have CPU time.
           runbook: docs/alerts.md#raftlockmanyelections
 
