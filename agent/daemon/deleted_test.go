@@ -74,7 +74,10 @@ func TestDiskMountedOverARunningAgent(t *testing.T) {
 	before := token(t, o)
 	mount(t.TempDir())
 	stop := start(t, o)
-	awaitStatus(t, o, "that it serves", func(st raftlock.Status) bool { return st.HasQuorum })
+	awaitStatus(t, o, "that it serves, with all its files", func(st raftlock.Status) bool {
+		journal, err := os.Stat(filepath.Join(o.DataDir, "raft", "journal"))
+		return st.HasQuorum && err == nil && journal.Size() > 0
+	})
 	mount(disk)
 	awaitStatus(t, o, "that its directory was replaced", func(st raftlock.Status) bool { return strings.Contains(st.Doing, "was replaced") })
 	stop()

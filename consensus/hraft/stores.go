@@ -34,6 +34,8 @@ type Stores struct {
 
 	journal *journal              // nil if these stores do not support a journal
 	bolt    *raftboltdb.BoltStore // nil if the stores are in memory
+	dir     string                // empty if the stores are in memory
+	opened  os.FileInfo           // dir when it was opened
 }
 
 // WithJournal returns stores that support a journal of 2*half bytes on disk. An existing journal is
@@ -56,6 +58,12 @@ func (s *Stores) UseJournal() error {
 	if s.journal == nil {
 		return nil
 	}
+	if s.dir != "" && !s.journal.started() {
+		// A disk that was mounted there meanwhile has a journal of its own, which must not be overwritten.
+		if now, err := os.Stat(s.dir); err != nil || !os.SameFile(now, s.opened) {
+			return fmt.Errorf("%s was deleted or replaced while the agent ran", s.dir)
+		}
+	}
 	return s.journal.start()
 }
 
@@ -70,6 +78,10 @@ func OpenStores(dir string, log *slog.Logger) (*Stores, error) {
 			return nil, fmt.Errorf("create or chmod the data directory: %w", err)
 		}
 	}
+	opened, err := os.Stat(dir)
+	if err != nil {
+		return nil, err
+	}
 	bolt, err := openBolt(filepath.Join(dir, "raft.db"), boltOptions())
 	if err != nil {
 		return nil, err
@@ -77,7 +89,7 @@ func OpenStores(dir string, log *slog.Logger) (*Stores, error) {
 	if err := removeUnfinished(dir); err != nil {
 		log.Warn("an unfinished snapshot cannot be deleted", key.Error, err)
 	}
-	s, err := Stores{Logs: bolt, Stable: bolt, bolt: bolt}.WithJournal(journalDir(dir), journalHalf)
+	s, err := Stores{Logs: bolt, Stable: bolt, bolt: bolt, dir: dir, opened: opened}.WithJournal(journalDir(dir), journalHalf)
 	if err == nil {
 		s.Snapshots, err = raft.NewFileSnapshotStoreWithLogger(dir, snapshotsRetained, newLogger(log.With(key.Component, "raft")))
 	}

@@ -142,3 +142,21 @@ func TestOpenStoresNamesTheDirectory(t *testing.T) {
 		t.Error("a file is a directory")
 	}
 }
+
+// An agent has started on an empty directory, and its real disk is mounted before it makes its journal.
+func TestJournalOfAnotherDiskIsNotOverwritten(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "raft")
+	stores, err := OpenStores(dir, testLog())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stores.Close()
+	journal := filepath.Join(dir, "journal")
+	if err := errors.Join(os.Rename(dir, dir+".hidden"), os.Mkdir(dir, 0o700), os.WriteFile(journal, []byte("entries"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	err = stores.UseJournal()
+	if content, _ := os.ReadFile(journal); err == nil || string(content) != "entries" {
+		t.Errorf("the journal has %d bytes, and the error is %v", len(content), err)
+	}
+}
