@@ -57,6 +57,7 @@ type Disk struct {
 	delay       time.Duration // see SetDelay
 	free        int64         // see SetFree
 	stallUntil  time.Duration
+	lastDue     time.Duration // when the writes that have begun will end
 	restalled   chan struct{} // closed when stallUntil changes
 }
 
@@ -205,8 +206,16 @@ func (v *volume) sync(times int) {
 	h := v.d.h
 	h.w.mu.Lock()
 	due := h.w.Now() + time.Duration(times)*v.d.syncTime(0.5) + h.cpuDelay
+	v.d.lastDue = max(v.d.lastDue, due)
 	h.w.mu.Unlock()
 	v.settle(due)
+}
+
+// slowFor returns how long the writes that have begun will still take, even if the disk is fast again.
+func (d *Disk) slowFor() time.Duration {
+	d.h.w.mu.Lock()
+	defer d.h.w.mu.Unlock()
+	return max(d.lastDue-d.h.w.Now(), 0)
 }
 
 func newVolume(d *Disk) *volume {
@@ -254,6 +263,7 @@ func (v *volume) write(w *write) error {
 		due = max(due, v.transactionsEnd+took)
 		v.transactionsEnd = due
 	}
+	d.lastDue = max(d.lastDue, due)
 	v.inFlight = append(v.inFlight, w)
 	world.mu.Unlock()
 

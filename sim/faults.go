@@ -154,22 +154,18 @@ var faults = []fault{
 	{"slow disk", 1, false, func(x *strike) {
 		d := x.voter().Host.Disk
 		d.Slow(20 + x.rng.IntN(100))
-		x.lasting(func() { d.Slow(1) })
+		x.lasting(func() { d.Slow(1); x.s.aftermath(d.slowFor()) })
 	}},
 	{"slow disk of the leader", 1, false, func(x *strike) {
 		d := x.leader().Host.Disk
 		d.SetDelay(x.upTo(time.Second))
 		x.length *= 4 // often long enough for a hand-over
-		x.lasting(func() { d.SetDelay(0) })
+		x.lasting(func() { d.SetDelay(0); x.s.aftermath(d.slowFor()) })
 	}},
 	{"slow disks", 1, false, func(x *strike) {
-		sync := x.upTo(800 * time.Millisecond)
-		undo := x.s.c.slowDisks(sync)
+		undo := x.s.slowDisks(x.upTo(800 * time.Millisecond))
 		x.length *= 3 // often long enough for another fault, and an election
-		x.lasting(func() {
-			undo()
-			x.s.aftermath(syncsOfSnapshot * sync) // the writes that have begun stay slow
-		})
+		x.lasting(undo)
 	}},
 	{"slow CPU", 1, false, func(x *strike) { x.starve(x.member()) }},
 	{"slow CPU of the leader", 1, false, func(x *strike) {

@@ -17,10 +17,15 @@ func (d *Disk) SetDelay(delay time.Duration) {
 }
 
 // slowDisks delays the syncs of all voters, until undo is called.
-func (c *Cluster) slowDisks(sync time.Duration) (undo func()) {
-	voters := c.voters()
+func (s *Schedule) slowDisks(sync time.Duration) (undo func()) {
+	voters := s.c.voters()
 	slowDown(voters, sync)
-	return func() { slowDown(voters, 0) }
+	return func() {
+		slowDown(voters, 0)
+		for _, m := range voters {
+			s.aftermath(m.Host.Disk.slowFor())
+		}
+	}
 }
 
 func slowDown(members []*Member, sync time.Duration) {

@@ -93,8 +93,7 @@ func (s *Schedule) live() {
 	within := servedWithin
 	if rng := c.W.Rand("liveness/disks"); rng.IntN(4) == 0 {
 		sync := time.Duration(rng.Int64N(int64(liveSyncMax)))
-		undo := c.slowDisks(sync)
-		undos = append(undos, undo, func() { s.aftermath(syncsOfSnapshot * sync) })
+		undos = append(undos, s.slowDisks(sync))
 		within += servedSyncs * sync
 		s.broken = append(s.broken, fmt.Sprintf("each sync takes %v", sync))
 	}

@@ -19,8 +19,7 @@ const (
 // forgotten. Meanwhile each sync of each voter takes the given time longer.
 func RunRestores(c *Cluster, sync time.Duration) *Schedule {
 	return run(c, safety, 1, scheduleTTLs, func(s *Schedule) {
-		defer s.aftermath(syncsOfSnapshot * sync)
-		defer c.slowDisks(sync)()
+		defer s.slowDisks(sync)()
 		for n := range restores {
 			s.c.W.Logf("trouble %d", n+1)
 			s.c.Checks.disturb(1)
