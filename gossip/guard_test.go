@@ -326,7 +326,7 @@ func TestPacketsAreSealed(t *testing.T) {
 			t.Errorf("%s sent %q, %v", name, packet[:n], err)
 		}
 	}
-	if size := a.serfConfig(a.gossipAddress()).MemberlistConfig.UDPBufferSize; size != memberlist.DefaultLANConfig().UDPBufferSize-testSealed {
+	if size := a.serfConfig(a.gossipAddress()).MemberlistConfig.UDPBufferSize; size+uncountedBytes+testSealed != 1280-48 {
 		t.Errorf("memberlist fills packets up to %d bytes", size)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	metrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/hashicorp/memberlist"
 
+	"github.com/raftlock/raftlock/internal/mtu"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -32,7 +33,7 @@ const (
 // sockets are the UDP and the TCP socket of the gossip port.
 type sockets struct {
 	udp *net.UDPConn
-	tcp *net.TCPListener
+	tcp net.Listener
 }
 
 // listen opens the gossip port. Port 0 takes any free port.
@@ -49,7 +50,7 @@ func listen(bind netip.Addr, port int) (s sockets, err error) {
 }
 
 func listenOnce(bind netip.Addr, port int) (s sockets, err error) {
-	if s.tcp, err = net.ListenTCP("tcp", &net.TCPAddr{IP: bind.AsSlice(), Port: port}); err != nil {
+	if s.tcp, err = mtu.Listen(net.ListenConfig{}, (&net.TCPAddr{IP: bind.AsSlice(), Port: port}).String()); err != nil {
 		return sockets{}, err
 	}
 	if s.udp, err = net.ListenUDP("udp", &net.UDPAddr{IP: bind.AsSlice(), Port: s.port()}); err != nil {

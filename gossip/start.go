@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
+
+	"github.com/raftlock/raftlock/internal/mtu"
 )
 
 const (
@@ -87,10 +89,13 @@ func (p *Pool) serfConfig(at netip.AddrPort) *serf.Config {
 	m.BindPort = int(at.Port())
 	// Leave room for the encryption overhead. memberlist never sends a message larger than this
 	// buffer, but even the longest tags need only about 750 bytes.
-	m.UDPBufferSize -= p.guard.Sealed()
+	m.UDPBufferSize = mtu.DatagramBytes - uncountedBytes - p.guard.Sealed()
 	c.MemberlistConfig = m
 	return c
 }
+
+// uncountedBytes is what memberlist adds to a full buffer: a checksum, and the length of the first message.
+const uncountedBytes = 5 + 2
 
 // nodeRetention tells Serf how long to keep a node that has failed or left. Serf calls
 // it while it holds its locks.

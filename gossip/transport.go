@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/raftlock/raftlock/internal/mtu"
 	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
@@ -124,7 +125,7 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 	ctx, cancel := context.WithTimeout(t.running, min(timeout, dialTimeoutMax))
 	defer cancel()
 	c, err := t.guard.Dial(ctx, a.Addr, func(ctx context.Context, address string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", address)
+		return mtu.Dial(ctx, net.Dialer{}, address)
 	})
 	if err != nil {
 		t.noteJoinError(a, err)

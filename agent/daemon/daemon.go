@@ -28,6 +28,7 @@ import (
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/gossip"
+	"github.com/raftlock/raftlock/internal/mtu"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/telemetry/key"
 	"github.com/raftlock/raftlock/trust"
@@ -167,7 +168,7 @@ func (d *Daemon) advise(err error) error {
 
 func (d *Daemon) openPeer() error {
 	at := net.JoinHostPort(d.opt.Bind, strconv.Itoa(d.opt.PeerPort))
-	l, err := net.Listen("tcp", at)
+	l, err := mtu.Listen(net.ListenConfig{}, at)
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
 		return fmt.Errorf("%w\n%s", err, notOwnAddress(d.opt.Bind))
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/service"
 	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/internal/mtu"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/trust"
 )
@@ -96,7 +97,7 @@ func watchExpiry(ctx context.Context, soon func() bool, warn func()) {
 func (d *Daemon) dialer(timeout time.Duration) link.DialFunc {
 	return func(ctx context.Context, addr string) (net.Conn, error) {
 		return d.trust.Dial(ctx, addr, func(ctx context.Context, addr string) (net.Conn, error) {
-			return (&net.Dialer{Timeout: timeout}).DialContext(ctx, "tcp", addr)
+			return mtu.Dial(ctx, net.Dialer{Timeout: timeout}, addr)
 		})
 	}
 }

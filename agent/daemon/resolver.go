@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/mtu"
 	"github.com/raftlock/raftlock/link"
 )
 
@@ -114,7 +115,7 @@ func (r *resolver) dial(ctx context.Context, address string) (conn net.Conn, err
 	for _, i := range rand.Perm(len(ips)) {
 		// The link's own pings replace TCP's.
 		dialer := net.Dialer{Timeout: link.ConnectTimeout, KeepAlive: -1}
-		if conn, err = dialer.DialContext(ctx, "tcp", net.JoinHostPort(ips[i], port)); err == nil {
+		if conn, err = mtu.Dial(ctx, dialer, net.JoinHostPort(ips[i], port)); err == nil {
 			break
 		}
 	}

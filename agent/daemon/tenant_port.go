@@ -17,6 +17,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent"
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/internal/mtu"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/telemetry/key"
 	"github.com/raftlock/raftlock/trust"
@@ -121,7 +122,7 @@ func (d *Daemon) openTenantPort() error {
 		t.Listen = net.JoinHostPort(d.opt.Bind, joinPortOfTenants)
 	}
 	// Links have their own pings, so they need no TCP keepalive.
-	l, err := (&net.ListenConfig{KeepAlive: -1}).Listen(context.Background(), "tcp", t.Listen)
+	l, err := mtu.Listen(net.ListenConfig{KeepAlive: -1}, t.Listen)
 	if err != nil {
 		return fmt.Errorf("listen for tenants at %s (change --tenants-listen, or stop the program that uses it): %w", t.Listen, err)
 	}
