@@ -21,7 +21,7 @@ const catchUpEntriesMax = 4096
 // entriesToSend returns the entries for an append: those of q and the ones after them, as far as they
 // fit into one message.
 func (r *Raft) entriesToSend(q *raft.AppendEntriesRequest) []*raft.Log {
-	now, given := r.running.Load(), firstEntries(q.Entries)
+	now, given := r.running.Load(), firstEntries(q.Entries, appendBytesMax)
 	if now == nil || len(given) < entriesMax && !r.awaitFirstCommand(now, q) {
 		return given
 	}

@@ -282,11 +282,11 @@ func refusedAsFull(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) 
 	return !a.Success && !a.NoRetryBackoff && a.Term == q.Term && a.LastLog == q.PrevLogEntry && len(q.Entries) > 0
 }
 
-// firstEntries returns as many of the entries as fit into one message, and at least one.
-func firstEntries(entries []*raft.Log) []*raft.Log {
+// firstEntries returns as many of the entries as fit into bytesMax, and at least one.
+func firstEntries(entries []*raft.Log, bytesMax int64) []*raft.Log {
 	var bytes int64
 	for i, l := range entries {
-		if bytes += sizeOf(l); bytes > appendBytesMax && i > 0 {
+		if bytes += sizeOf(l); bytes > bytesMax && i > 0 {
 			return entries[:i]
 		}
 	}

@@ -39,10 +39,18 @@ func isHeartbeat(q *raft.AppendEntriesRequest) bool {
 	return q.PrevLogEntry == 0 && len(q.Entries) == 0
 }
 
+// sendUntilAnswered sends an append, in parts if the link is narrow (fault_narrow_link.go). a is the answer
+// to the last part, or to the first that was refused.
 func (t transport) sendUntilAnswered(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	for {
-		err := t.preVoting.AppendEntries(id, to, q, a)
-		if err == nil && !refusedAsFull(q, a) || !t.of.mustResend(id, to, q.Term) {
+		part, rest := t.of.appendSizes.split(id, q)
+		began := time.Now()
+		err := t.preVoting.AppendEntries(id, to, part, a)
+		t.of.appendSizes.record(id, part, time.Since(began), err)
+		switch {
+		case err == nil && a.Success && rest != nil:
+			q = rest
+		case (err == nil && !refusedAsFull(part, a)) || !t.of.mustResend(id, to, q.Term):
 			return err
 		}
 	}

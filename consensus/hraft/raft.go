@@ -45,14 +45,15 @@ type Hooks struct {
 type Raft struct {
 	*raft.Raft // set when Start returns; code that raft may call earlier must use running
 
-	cfg        Config
-	hooks      Hooks
-	running    atomic.Pointer[raft.Raft] // nil until raft has started
-	writes     failStop
-	unwritten  unwritten
-	votes      votesLog
-	compaction compaction
-	slowWrites throttle.Lines
+	cfg         Config
+	hooks       Hooks
+	running     atomic.Pointer[raft.Raft] // nil until raft has started
+	writes      failStop
+	unwritten   unwritten
+	votes       votesLog
+	compaction  compaction
+	appendSizes appendSizes
+	slowWrites  throttle.Lines
 
 	// ownVote is the last term in which this server's vote for itself was written in the background. Only
 	// raft's main loop uses it. For votingUntil, see Voting.

@@ -53,7 +53,7 @@ func NewTransport(streams Streams, address func(raft.ServerID) (addr string, ok 
 	library := &spareStream{knownStream: knownStream{namedStream{streams.Library}, conns}}
 	appends := &spareStream{knownStream: knownStream{namedStream{streams.Appends}, conns}}
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:          library,
+		Stream:          &snapshotStream{StreamLayer: library},
 		MaxPool:         connectionsMax,
 		MaxRPCsInFlight: 1, // never the library's pipeline, see fault_pipeline_stall.go
 		Timeout:         messageTimeout,
