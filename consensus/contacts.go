@@ -26,6 +26,8 @@ type contact struct {
 	last     time.Time
 	answered bool
 	has      uint64 // see Contact
+	// receivedAt is when a snapshot last made progress, since the last answer.
+	receivedAt time.Time
 }
 
 // sends is called before each AppendEntries, and ended after it. The first call in a new term resets
@@ -72,6 +74,16 @@ func (c *contacts) answered(id raft.ServerID, q *raft.AppendEntriesRequest, a *r
 	c.with[id] = now
 }
 
+// receives records that a server is receiving a snapshot. It has answered before, because a heartbeat goes first.
+func (c *contacts) receives(id raft.ServerID, term uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if x, known := c.with[id]; known && term == c.term {
+		x.receivedAt = time.Now()
+		c.with[id] = x
+	}
+}
+
 // of returns a server's contact. A server that has not answered yet counts as silent since this
 // leadership began, so that a new leader does not mistake a restarting server for a long-dead one.
 func (c *contacts) of(id raft.ServerID) contact {
@@ -94,7 +106,7 @@ func (c *contacts) silence(id raft.ServerID) time.Duration { return time.Since(c
 type Contact struct {
 	// Silence is the time since the server's last answer, or 0 if it has answered within
 	// HeartbeatTimeout. It is never longer than this leadership, or than the server has been a
-	// member.
+	// member. It stays short, but above 0, while the server receives a snapshot.
 	Silence time.Duration
 	// Has is the index up to which the server has the leader's log. It is 0 until the server has
 	// acknowledged entries in this leadership. An answer does not count while an earlier append has
@@ -109,5 +121,5 @@ func (l *Leadership) Contact(id ServerID) Contact {
 	if x.answered && silence <= l.node.cfg.HeartbeatTimeout {
 		return Contact{Has: x.has}
 	}
-	return Contact{Silence: max(silence, 1), Has: x.has}
+	return Contact{Silence: max(min(silence, time.Since(x.receivedAt)), 1), Has: x.has}
 }

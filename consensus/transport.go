@@ -1,6 +1,8 @@
 package consensus
 
 import (
+	"io"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/raftlock/raftlock/consensus/hraft"
@@ -35,6 +37,22 @@ func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raf
 		t.node.contacts.answered(id, q, a)
 	}
 	return err
+}
+
+// InstallSnapshot sends a snapshot, and notes its progress. The follower answers no heartbeat meanwhile,
+// which can take minutes on a narrow link. It must not be replaced as if it were gone.
+func (t transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
+	return t.preVoting.InstallSnapshot(id, to, q, a, progressReader{data, func() { t.node.contacts.receives(id, q.Term) }})
+}
+
+type progressReader struct {
+	io.Reader
+	progress func()
+}
+
+func (r progressReader) Read(p []byte) (int, error) {
+	r.progress()
+	return r.Reader.Read(p)
 }
 
 // Close closes the inner transport, if that can be closed.
