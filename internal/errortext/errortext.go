@@ -48,3 +48,7 @@ func (t Text) AfterRetry() string {
 	}
 	return t.String()
 }
+
+// ForeignTarget begins the line of the status about a join target that refuses this agent's key. The CLI
+// decides by it whether a key is "on all agents". Released agents and CLIs use these words, so they must stay.
+const ForeignTarget = "no connection to "

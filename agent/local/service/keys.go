@@ -7,6 +7,7 @@ import (
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/errortext"
 )
 
 // Security describes this agent's keys and certificate, for Status.
@@ -43,7 +44,7 @@ func addKeys(to *api.StatusResponse, s Security, seen []Seen) {
 	}
 	// Before the agent has a cluster, the status field Doing already names these join targets.
 	if n := len(s.ForeignTargets); n > 0 && to.ClusterId != "" {
-		step := "no connection to " + s.ForeignTargets[0] // the CLI looks for these words
+		step := errortext.ForeignTarget + s.ForeignTargets[0]
 		if n > 1 {
 			step += fmt.Sprintf(" (and %d more)", n-1)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/api/health"
+	"github.com/raftlock/raftlock/internal/errortext"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -43,8 +44,7 @@ func security(s raftlock.Status) string {
 // onKnownAgents says who has a key that nobody is known to lack. Agents without a common key do not gossip, so
 // they cannot tell each other which keys they have.
 func onKnownAgents(s raftlock.Status) string {
-	// Agents report a join target that refuses them only in these words.
-	refused := slices.ContainsFunc(s.Outlook, func(line string) bool { return strings.HasPrefix(line, "no connection to ") })
+	refused := slices.ContainsFunc(s.Outlook, func(line string) bool { return strings.HasPrefix(line, errortext.ForeignTarget) })
 	switch {
 	case s.HasQuorum && (!refused || !s.Conditions.Has(health.VoterMissing)):
 		return "on all agents" // scripts wait for these words during a rotation

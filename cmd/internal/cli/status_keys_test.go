@@ -8,6 +8,7 @@ import (
 )
 
 func TestAKeyIsNotSaidToBeOnAgentsThatMayRefuseIt(t *testing.T) {
+	// Released agents send these words. Do not change them here to make the test pass.
 	refused := []string{"no connection to 10.0.0.3:7946: the peer does not accept key 0a9b8c7d"}
 	degraded := health.Verdict{health.VoterMissing}
 	two := []raftlock.Node{{Name: "n1", Alive: true}, {Name: "n2", Alive: true}}
