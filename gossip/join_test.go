@@ -43,7 +43,7 @@ func (s *story) dial(address string) error {
 	s.dialed = append(s.dialed, address)
 	if slices.Contains(s.off, address) {
 		s.mu.Unlock()
-		time.Sleep(dialTimeoutMax)
+		time.Sleep(connectTimeout)
 		s.mu.Lock()
 	}
 	if s.strange[address] {

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// dialTimeoutMax limits one connection attempt, including authentication. The addresses of one
-	// name are joined one after the other, so one that does not answer would otherwise hold up the
-	// rest.
-	dialTimeoutMax = 2 * time.Second
+	// connectTimeout limits a TCP connect. The authentication takes a second round trip, and gets as much
+	// again. The addresses of one name are joined one after the other, so one that does not answer would
+	// otherwise hold up the rest.
+	connectTimeout = 2 * time.Second
 	// acceptTimeout is how long an agent that has dialled may take to authenticate.
 	acceptTimeout = 5 * time.Second
 	// undecidedMax is the maximum number of connections that have not authenticated yet.
@@ -122,10 +122,10 @@ func (t *transport) DialTimeout(address string, timeout time.Duration) (net.Conn
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport.
 func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(t.running, min(timeout, dialTimeoutMax))
+	ctx, cancel := context.WithTimeout(t.running, min(timeout, 2*connectTimeout))
 	defer cancel()
 	c, err := t.guard.Dial(ctx, a.Addr, func(ctx context.Context, address string) (net.Conn, error) {
-		return mtu.Dial(ctx, net.Dialer{}, address)
+		return mtu.Dial(ctx, net.Dialer{Timeout: connectTimeout}, address)
 	})
 	if err != nil {
 		t.noteJoinError(a, err)
