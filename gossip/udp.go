@@ -79,9 +79,10 @@ func (p *Pool) UDPProblem() string {
 	if names := p.withoutCommonKey(keys, w.agents); len(names) > 0 && !w.unsent {
 		return "gossip cannot decrypt the packets of " + strings.Join(names, ", ") + ", with which this agent has no key in common: give all hosts the same key file"
 	}
-	cause := "this host's firewall does not let gossip send UDP"
+	cause, otherwise := "this host's firewall does not let gossip send UDP", ""
 	if !w.unsent {
 		cause = "gossip reaches " + strings.Join(w.agents, ", ") + " over TCP, but not over UDP"
+		otherwise = "; if the port is open, look for lost packets or a full link"
 	}
-	return fmt.Sprintf("%s: allow UDP port %d between all hosts; until then, agents learn late of hosts that come or go", cause, port)
+	return fmt.Sprintf("%s: allow UDP port %d between all hosts; until then, agents learn late of hosts that come or go%s", cause, port, otherwise)
 }

@@ -123,7 +123,7 @@ groups:
         annotations:
           summary: The disk or the CPU of the voter {{ $labels.voter }} is slow
           description: A slow leader hands over by itself if a majority of the voters is faster. Locks are slow as soon as a majority needs this host.
-          action: Run "raftlock status" on any host. It says whether it is the disk or the CPU. Repair that host. If that takes long and there is a standby, restart its agent with "role" set to forwarder.
+          action: Run "raftlock status" on any host. It says whether it is the disk or the CPU. If the disk is on the network, look for lost packets or a full link too. Repair that host. If that takes long and there is a standby, restart its agent with "role" set to forwarder.
           runbook: docs/alerts.md#raftlockvoterslow
 
       - alert: RaftLockDiskNearlyFull
@@ -180,7 +180,7 @@ groups:
         annotations:
           summary: One of a hundred changes of locks takes longer than {{ $value | humanizeDuration }}
           description: Each change has to be on the disks of a majority of the voters. With good disks that takes some milliseconds.
-          action: Check the disks and the load of the voters, first those of the leader.
+          action: Check the disks and the load of the voters, first those of the leader. Then look for lost packets or a full link between them.
           runbook: docs/alerts.md#raftlockslowcommits
 
       - alert: RaftLockOverloaded

@@ -40,7 +40,7 @@ func (p *poll) failure(quorum bool) string {
 	}
 	switch {
 	case at != "" && (p.leader.address == "" || p.noLink):
-		return "cannot reach the leader at " + at + ": check that host, and the firewalls between here and there"
+		return "cannot reach the leader at " + at + ": check that host, and the firewalls between here and there, and look for lost packets or a full link"
 	case quorum || len(p.failed) == 0:
 		return ""
 	}
