@@ -128,7 +128,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	view := routeView{Server: a.raft, gossip: cfg.Gossip, self: id}
 	a.router = route.New(route.Config{
-		Name: cfg.Name, Address: cfg.Address, ServerID: id, Incarnation: cfg.Incarnation, Others: others,
+		Name: cfg.Name, Address: cfg.Address, ServerID: id, Incarnation: cfg.Incarnation, Others: others, Detours: cfg.Detours,
 		ClusterID: a.ClusterID, Server: a.server, Network: cfg.Network, Gossip: view, Raft: view, Parts: a.Parts(),
 		Sessions: a.Sessions(), InUse: a.InUse, Log: cfg.Log,
 	})
@@ -162,7 +162,7 @@ func (a *Agent) report(b *linkpb.Beat) {
 // answered handles the answer to a heartbeat.
 func (a *Agent) answered(b *linkpb.BeatAnswer) {
 	a.raft.Heard(b)
-	a.startup.heard(cmp.Or(b.Awaits, a.awaitsVerification(b), a.awaitsPaths(b)))
+	a.startup.heard(cmp.Or(a.awaitsDirectLink(), b.Awaits, a.awaitsVerification(b), a.awaitsPaths(b)))
 	a.member.Heard(a.router.Leader().Term, b)
 }
 
@@ -257,12 +257,12 @@ func (a *Agent) Doing() string {
 // this agent has caught up.
 func (a *Agent) Behind() uint64 { return a.raft.Behind() }
 
-// LeaderLink returns the leader that this agent is connected to: its server id, its address, and
-// its term when the link was made. Without a link, all results are zero. The leader may have been
+// LeaderLink returns the leader that this agent is connected to: its server id, the address or detour at
+// which it can be asked, and its term when the link was made. Without a link, all results are zero. The leader may have been
 // deposed since.
 func (a *Agent) LeaderLink() (serverID, address string, term uint64, linked bool) {
 	l := a.router.Leader()
-	return l.ServerID, l.Address, l.Term, l != route.Leader{}
+	return l.ServerID, l.Path(), l.Term, l != route.Leader{}
 }
 
 // Name returns this agent's name, which is unique among agents.

@@ -69,8 +69,11 @@ type Config struct {
 
 	Network link.Network
 	// Self reaches this agent at any address, without the network. If it is nil, Network is used for that.
-	Self   link.Network
-	Gossip Gossip
+	Self link.Network
+	// Detours is true if Network can take detours, and the peer port relays them (see RelaysTo). Leave it
+	// false unless all peers must prove their key.
+	Detours bool
+	Gossip  Gossip
 	// Store is the data directory. It has the state files of packages membership and recovery, and
 	// the test file that Progress writes.
 	Store recovery.Disk

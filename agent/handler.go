@@ -60,7 +60,9 @@ func (a *Agent) Answer(ctx context.Context, q *linkpb.Question) (*linkpb.Answer,
 	switch q := q.Question.(type) {
 	case *linkpb.Question_Term:
 		a.duplicates.Heard(q.Term.GetTwin())
-		out.Answer = &linkpb.Answer_Term{Term: a.raft.AnswerTerm(ctx, q.Term)}
+		term := a.raft.AnswerTerm(ctx, q.Term)
+		term.Relay = a.router.RelayOffer()
+		out.Answer = &linkpb.Answer_Term{Term: term}
 	case *linkpb.Question_Founding:
 		f := a.bootstrap.Answer(q.Founding)
 		if f == nil {
@@ -101,7 +103,7 @@ func (a *Agent) Members(ctx context.Context, leader string) *linkpb.MembersAnswe
 // says why. Order is idempotent.
 func (a *Agent) Order(ctx context.Context, o *linkpb.Order) (*linkpb.OrderAnswer, error) {
 	q := &linkpb.Question{From: a.cfg.Name, Question: &linkpb.Question_Order{Order: o}}
-	at, ask := a.router.Leader().Address, a.cfg.Network.Ask
+	at, ask := a.router.Leader().Path(), a.cfg.Network.Ask
 	if at == "" {
 		return nil, errors.Join(plain.ErrNotSent, plain.Unreached(a.Reach()))
 	}
@@ -139,7 +141,7 @@ func (a *Agent) askMembers(ctx context.Context, at string) (*linkpb.MembersAnswe
 
 // membersNow asks the leader for the Raft members and the target number of voters.
 func (a *Agent) membersNow(ctx context.Context) ([]membership.Member, int, error) {
-	members, err := a.askMembers(ctx, a.router.Leader().Address)
+	members, err := a.askMembers(ctx, a.router.Leader().Path())
 	var out []membership.Member
 	for _, s := range members.GetServers() {
 		out = append(out, membership.Member{Name: s.Name, ServerID: s.ServerId, Address: s.Address, ClusterID: a.ClusterID()})

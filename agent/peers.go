@@ -38,7 +38,7 @@ func (a *Agent) leaderReached() string {
 // no member answers. It asks the leader last, because the leader's answer is large and all agents
 // ask at the same time when membership changes.
 func (a *Agent) voters(ctx context.Context) (ids []string) {
-	for _, at := range append(a.router.SomeVoters(), a.router.Leader().Address) {
+	for _, at := range append(a.router.SomeVoters(), a.router.Leader().Path()) {
 		for _, s := range a.Members(ctx, at).GetServers() {
 			ids = append(ids, s.ServerId)
 		}

@@ -16,6 +16,8 @@ type routeView struct {
 
 func (v routeView) Address(serverID string) (string, bool) { return v.gossip.Address(serverID) }
 
+func (v routeView) Runs() bool { return v.Node() != nil }
+
 func (v routeView) Agents() []route.Agent {
 	members := v.gossip.Members()
 	agents := make([]route.Agent, len(members))

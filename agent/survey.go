@@ -37,7 +37,7 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	if leaderless {
 		causes, obstacle = a.askVoters(ctx, members, leader != "")
 	} else {
-		causes, obstacle = a.blockedPorts(members), a.diskObstacle(members, a.router.Leader().ServerID)
+		causes, obstacle = append(a.detourOutlook(), a.blockedPorts(members)...), a.diskObstacle(members, a.router.Leader().ServerID)
 	}
 	if textOf(a.cfg.Addressing.Lost) != "" {
 		causes = nil // they would blame the firewall for what Doing explains
@@ -125,9 +125,10 @@ func (a *Agent) blockedPorts(members *linkpb.MembersAnswer) (causes []string) {
 // This advice is for a host that answers at only one of its ports. A host that has just stopped
 // or started looks the same for some seconds, and so does one that is too overloaded to report that.
 const (
-	checkPeerPort   = "; if this persists, check the firewall (TCP, the peer port) and the load on both hosts"
-	checkAddress    = "; if this persists, check that the agent still listens at that address, the firewall (TCP, the peer port) and the load on both hosts"
-	checkGossipPort = "; if this persists, check the firewall (UDP and TCP, the gossip port)"
+	checkPeerPort   = "; if this persists, check the firewall (TCP, the peer port) and the load on both hosts" + checkPath
+	checkAddress    = "; if this persists, check that the agent still listens at that address, the firewall (TCP, the peer port) and the load on both hosts" + checkPath
+	checkGossipPort = "; if this persists, check the firewall (UDP and TCP, the gossip port)" + checkPath
+	checkPath       = ", and look for lost packets or a full link"
 )
 
 // askVoters asks every possible voter who the leader is, and sets Silent on members that do not

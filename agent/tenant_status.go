@@ -42,7 +42,7 @@ func (a *Agent) tenantUses() (uses []*linkpb.TenantUse) {
 
 // TenantLinks asks the leader for its tenants, and for the links of one of them.
 func (a *Agent) TenantLinks(ctx context.Context, tenant string) (*linkpb.MembersAnswer, error) {
-	at := a.router.Leader().Address
+	at := a.router.Leader().Path()
 	if at == "" {
 		return nil, errors.Join(plain.ErrNotSent, plain.Unreached(a.Reach()))
 	}

@@ -305,6 +305,7 @@ func TestRetiredPeerIsClosedByTheLast(t *testing.T) {
 				t.Error(err)
 			}
 		})
+		time.Sleep(time.Millisecond) // until the connection is established
 		ctx, cancel := context.WithTimeout(t.Context(), replaceEvery+time.Second)
 		defer cancel()
 		if _, err := c.Ask(ctx, "a", question()); !errors.Is(err, context.DeadlineExceeded) {

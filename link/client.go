@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
@@ -21,7 +22,7 @@ import (
 // have arrived.
 var ErrClosed = errors.New("link closed")
 
-// DialFunc connects to an address. See ConnectTimeout.
+// DialFunc connects to an address. See WithConnectTimeout.
 type DialFunc func(ctx context.Context, addr string) (net.Conn, error)
 
 // Client implements Network with gRPC. Each link has its own connection, so that Ask calls never
@@ -53,11 +54,16 @@ func NewClient(dial DialFunc) *Client {
 	return c
 }
 
-func (c *Client) connect(addr string) (*grpc.ClientConn, error) {
+func (c *Client) connect(path string) (*grpc.ClientConn, error) {
+	addr, relay := SplitDetour(path)
+	params := redial
+	if relay != "" {
+		params = noRedial
+	}
 	return grpc.NewClient("passthrough:///"+addr,
-		grpc.WithContextDialer(c.dial),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return c.dial(ctx, path) }),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // dial secures the connections
-		grpc.WithConnectParams(redial),
+		grpc.WithConnectParams(params),
 		grpc.WithKeepaliveParams(clientKeepalive),
 		grpc.WithStaticStreamWindowSize(streamWindow),
 		grpc.WithStaticConnWindowSize(connWindow),
@@ -93,13 +99,13 @@ func (c *Client) Ask(ctx context.Context, addr string, q *linkpb.Question) (*lin
 	if err != nil {
 		return nil, fmt.Errorf("ask %s: %w", addr, err)
 	}
-	before := p.answers.Load()
+	before, established := p.answers.Load(), p.conn.GetState() == connectivity.Ready
 	a, err := linkpb.NewPeerClient(p.conn).Ask(ctx, q)
 	if err == nil {
 		p.answers.Add(1)
 		p.answeredAt.Store(int64(time.Since(p.created)))
 	}
-	c.peers.release(p, status.Code(err) == codes.DeadlineExceeded && p.answers.Load() == before)
+	c.peers.release(p, established && status.Code(err) == codes.DeadlineExceeded && p.answers.Load() == before)
 	if err != nil {
 		return nil, fmt.Errorf("ask %s: %w", addr, c.translateError(err))
 	}

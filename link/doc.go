@@ -2,7 +2,7 @@
 // link to the leader: a bidirectional stream that carries frames in batches. Agents also make unary
 // RPCs to each other ("questions"), for example to get a Raft term or to agree on the members of a
 // new cluster. Raft uses the same port. Its connections begin with four bytes that tell them apart
-// (Protocol).
+// (Protocol). So do those that an agent relays between two others (Detour, Mux.Relay).
 //
 // The rest of the tree sees only the interfaces in link.go, and Outbox, which queues the
 // frames for one end of a link. Client and Serve implement the interfaces with gRPC. A
@@ -48,5 +48,5 @@
 // Serve, ServeTenants and Mux.Run return only after all their goroutines have ended, and with them all
 // calls of Handler. A Client has only the goroutines of gRPC, and Close ends them. Each
 // link takes two goroutines at the leader as long as it lasts (one in the gRPC call, one
-// in the Handler), besides those that gRPC needs for itself.
+// in the Handler), besides those that gRPC needs for itself. A relayed connection takes two.
 package link

@@ -40,9 +40,9 @@ const (
 	// replaceEvery is how often Ask may replace a silent connection to one address. The peer may only
 	// be busy, and each new connection costs it a TLS handshake.
 	replaceEvery = 5 * time.Second
-	// takeOverWithin is how long after an answer a new link may take over that connection. After a
-	// longer silence, a firewall may have forgotten it.
-	takeOverWithin = 500 * time.Millisecond
+	// takeOverWithin is how long after an answer a new link may take over that connection. It allows
+	// for a poll that waits for other agents. After a longer silence, a firewall may have forgotten it.
+	takeOverWithin = 2 * time.Second
 
 	// helloTimeout is how long a new connection may take to identify itself as Raft or gRPC, and
 	// how long an agent may take to send its hello.
@@ -59,17 +59,21 @@ const (
 	pingTimeout = 5 * time.Second
 )
 
-// ConnectTimeout is the timeout that a DialFunc should set for the TCP connect alone. It allows for
-// TCP's first retransmission, after 1 s, because some firewalls drop the first packet of every connection.
-// After that TCP backs off, and a new attempt is faster.
-const ConnectTimeout = 1500 * time.Millisecond
-
 // redial is gRPC's reconnect backoff, and its timeout for one attempt including the TLS handshake. A
 // busy peer gets much time for that: if agents gave up and retried, their handshakes would keep it busy.
 var redial = grpc.ConnectParams{
 	Backoff:           backoff.Config{BaseDelay: 25 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 250 * time.Millisecond},
-	MinConnectTimeout: helloTimeout,
+	MinConnectTimeout: 2 * helloTimeout,
 }
+
+// noRedial replaces redial for a detour. gRPC would retry for as long as the pool keeps it, and each attempt
+// costs the relay a handshake. So only a new question retries a detour, at most every retryDetourEvery.
+var noRedial = grpc.ConnectParams{
+	Backoff:           backoff.Config{BaseDelay: idleTimeout, Multiplier: 1, MaxDelay: idleTimeout},
+	MinConnectTimeout: redial.MinConnectTimeout,
+}
+
+const retryDetourEvery = time.Second
 
 var clientKeepalive = keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout, PermitWithoutStream: true}
 

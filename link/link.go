@@ -20,7 +20,7 @@ type (
 var ErrRefused = errors.New("link refused")
 
 // Network is how an agent reaches the peer ports of other agents. In production it is
-// gRPC over TCP. Tests use a simulated one.
+// gRPC over TCP. Tests use a simulated one. Dial and Ask also take a [Detour] as the address.
 type Network interface {
 	// Dial opens a link to the agent at addr. If that agent refuses, Dial returns its
 	// Welcome and an error that wraps ErrRefused.

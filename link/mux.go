@@ -36,7 +36,6 @@ func DialRaft(ctx context.Context, dial DialFunc, p Protocol, addr, server strin
 	if len(server) == 0 || len(server) > 255 {
 		return nil, fmt.Errorf("dial raft at %s: %w, got %d", addr, ErrServerID, len(server))
 	}
-	opening := append(append([]byte(p), byte(len(server))), server...)
 	conn, err := dial(ctx, addr)
 	if err != nil {
 		return nil, fmt.Errorf("dial raft at %s: %w", addr, err)
@@ -48,7 +47,7 @@ func DialRaft(ctx context.Context, dial DialFunc, p Protocol, addr, server strin
 	_ = conn.SetWriteDeadline(deadline)
 	// If ctx ends, the connection is closed, and the write fails at once.
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	_, err = conn.Write(opening)
+	_, err = conn.Write(preamble(p, server))
 	if !stop() && err == nil {
 		err = context.Cause(ctx)
 	}
@@ -60,7 +59,23 @@ func DialRaft(ctx context.Context, dial DialFunc, p Protocol, addr, server strin
 	return conn, nil
 }
 
-// Mux shares one listener between Raft and gRPC. It authenticates the peer, and then routes the
+// preamble returns the first bytes of a connection: the protocol, and a name of at most 255 bytes.
+func preamble(p Protocol, name string) []byte {
+	return append(append([]byte(p), byte(len(name))), name...)
+}
+
+// readName reads the name of a preamble.
+func readName(conn io.Reader) (string, error) {
+	var buffer [255]byte
+	if _, err := io.ReadFull(conn, buffer[:1]); err != nil {
+		return "", err
+	}
+	name := buffer[:buffer[0]]
+	_, err := io.ReadFull(conn, name)
+	return string(name), err
+}
+
+// Mux shares one listener between Raft, gRPC and detours. It authenticates the peer, and then routes the
 // connection by its first four bytes. It closes connections that time out before that, and Raft
 // connections meant for another server. If too many connections are still unidentified, it closes
 // the oldest, so that idle connections cannot lock out real peers.
@@ -70,6 +85,7 @@ type Mux struct {
 	secure    func(net.Conn) (net.Conn, error)
 	links     *protocolListener
 	undecided *undecided.Conns
+	relay     *relay // nil: it relays nothing
 
 	mu    sync.Mutex                     // guards the rest
 	raft  map[Protocol]*protocolListener // the current listener for each Raft protocol
@@ -160,7 +176,7 @@ func (m *Mux) accept(ctx context.Context, running *sync.WaitGroup) error {
 		if !m.undecided.Add(conn) {
 			return nil
 		}
-		running.Go(func() { m.route(conn) })
+		running.Go(func() { m.route(ctx, conn) })
 	}
 }
 
@@ -187,7 +203,7 @@ func wait(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-func (m *Mux) route(raw net.Conn) {
+func (m *Mux) route(ctx context.Context, raw net.Conn) {
 	_ = raw.SetDeadline(time.Now().Add(helloTimeout))
 	conn, first, err := m.identify(raw)
 	m.undecided.Remove(raw)
@@ -201,6 +217,8 @@ func (m *Mux) route(raw net.Conn) {
 		_ = raw.Close()
 	case raft != nil:
 		raft.enqueue(conn)
+	case first == relayProtocol && m.relay != nil:
+		m.relay.serve(ctx, conn)
 	default:
 		m.links.enqueue(&peekedConn{Conn: conn, bytes: []byte(first)})
 	}
@@ -226,15 +244,11 @@ var errOtherServer = errors.New("the connection is for another Raft server")
 // checkServer reads the target server id from a Raft connection, and returns an error unless it is
 // ours.
 func (m *Mux) checkServer(conn io.Reader) error {
-	var id [255]byte
-	if _, err := io.ReadFull(conn, id[:1]); err != nil {
+	wanted, err := readName(conn)
+	if err != nil {
 		return err
 	}
-	wanted := id[:id[0]]
-	if _, err := io.ReadFull(conn, wanted); err != nil {
-		return err
-	}
-	if string(wanted) != m.server {
+	if wanted != m.server {
 		return errOtherServer
 	}
 	return nil

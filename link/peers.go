@@ -62,6 +62,10 @@ func (ps *peers) acquire(addr string) (*peer, error) {
 		return nil, ErrClosed
 	}
 	p := ps.known[addr]
+	if p != nil && p.isDetourToRetry() {
+		unused, p = p, nil
+		delete(ps.known, addr)
+	}
 	if p == nil {
 		if len(ps.known) >= peersMax {
 			if unused = ps.leastRecentlyUsed(); unused == nil {
@@ -82,6 +86,11 @@ func (ps *peers) acquire(addr string) (*peer, error) {
 	p.questions++
 	p.idle.Stop()
 	return p, nil
+}
+
+// isDetourToRetry reports whether p is a detour that has failed, and may be dialled again. See noRedial.
+func (p *peer) isDetourToRetry() bool {
+	return IsDetour(p.addr) && p.conn.GetState() == connectivity.TransientFailure && time.Since(p.created) >= retryDetourEvery
 }
 
 // acquireFresh is like acquire, but returns nil unless the connection has just carried an answer.
@@ -118,8 +127,8 @@ func (ps *peers) leastRecentlyUsed() (oldest *peer) {
 	return oldest
 }
 
-// release returns a peer to the pool. silent is true if the call timed out and the peer answered
-// nothing else meanwhile. An established connection is then replaced, at most once per
+// release returns a peer to the pool. silent is true if the call began on an established connection and
+// timed out, and the peer answered nothing else meanwhile. The connection is then replaced, at most once per
 // replaceEvery, because it may be dead and TCP takes many seconds to notice. A connection that is
 // still being set up is kept, or it would never complete on a slow network.
 func (ps *peers) release(p *peer, silent bool) {

@@ -235,7 +235,7 @@ func (m *Member) start() {
 	cfg := agent.Config{
 		Name: m.name, Address: h.Addr(), Incarnation: incarnation,
 		Clock: h.Clock(), Wall: time.Now, Rand: randReader{rng},
-		Network: m.network(), Gossip: seat, Store: data,
+		Network: m.network(), Detours: !m.old.Load(), Gossip: seat, Store: data,
 		Open:      func() (*hraft.Stores, error) { return data.v.stores(half) },
 		Transport: func(server raft.ServerID) raft.Transport { return inc.transportVia(server, seat.Address) },
 		Bootstrap: membership.DefaultConfig(),
@@ -338,7 +338,7 @@ func (c *Cluster) logger(h *Host) *slog.Logger {
 
 // watchful reads the agents' logs for the checkers. From three messages they learn which host
 // leads a term ("serving as leader"), that an agent has a link ("connected to leader"), and that a
-// leader is about to change the members of Raft ("changing Raft membership").
+// leader is about to change the members of Raft ("changing Raft membership"). Detours are counted.
 type watchful struct {
 	c    *Cluster
 	h    *Host
@@ -367,6 +367,8 @@ func (l watchful) Handle(ctx context.Context, r slog.Record) error {
 			}
 			return true
 		})
+	case "the leader does not answer directly: taking a detour":
+		l.c.Checks.count("detours")
 	case "connected to leader":
 		r.Attrs(func(a slog.Attr) bool {
 			if a.Key == "term" {

@@ -98,6 +98,7 @@ var faults = []fault{
 		})
 	}},
 	{"one-way cut", 1, false, func(x *strike) { x.lasting(x.s.c.W.Net.Cut(x.member().Host, x.member().Host)) }},
+	{"cut paths to the leader", 3, false, (*strike).cutFromLeader},
 	{"mute", 1, false, func(x *strike) { x.lasting(x.s.c.W.Net.Mute(x.member().Host)) }},
 	{"deaf", 1, false, func(x *strike) { x.lasting(x.s.c.W.Net.Deafen(x.member().Host)) }},
 	{"heartbeats only", 1, false, func(x *strike) { x.lasting(x.s.c.W.Net.HeartbeatsOnly(x.leader().Host)) }},
@@ -294,6 +295,17 @@ func (x *strike) partition(groups int) {
 		x.on = append(x.on, fmt.Sprint(group))
 	}
 	x.lasting(x.s.c.W.Net.Partition(hosts...))
+}
+
+// cutFromLeader breaks the paths between the leader and two hosts, for long enough that they take a detour,
+// and that other faults hit it.
+func (x *strike) cutFromLeader() {
+	holder, _ := x.holder()
+	leader := x.leader()
+	x.length += 4 * time.Second
+	for _, m := range []*Member{holder, x.member()} {
+		x.lasting(one(x.rng, brokenPaths).do(x.s.c.W.Net, m.Host, leader.Host))
+	}
 }
 
 // changeSides cuts the leader off from the other voters. Each host without a vote reaches only

@@ -69,3 +69,18 @@ func (w Wall) blocks(x *exchange) bool {
 	}
 	return !w.OnlyNew || x.kind == "connect" || w.Also != "" && strings.HasPrefix(x.kind, w.Also)
 }
+
+// brokenPaths are the ways in which one host can fail to reach another.
+var brokenPaths = []struct {
+	name string
+	do   func(n *Net, from, to *Host) (undo func())
+}{
+	{"requests are lost", func(n *Net, from, to *Host) func() { return n.Cut(from, to) }},
+	{"answers are lost", func(n *Net, from, to *Host) func() { return n.Cut(to, from) }},
+	{"connections are dropped", func(n *Net, from, to *Host) func() { return n.wallBetween(from, to, Wall{}) }},
+	{"connections are rejected", func(n *Net, from, to *Host) func() { return n.wallBetween(from, to, Wall{Reject: true}) }},
+}
+
+func (n *Net) wallBetween(from, to *Host, how Wall) (undo func()) {
+	return n.Firewall(from.Name+" to "+to.Name, how, func(dialler, dialled *Host) bool { return dialler == from && dialled == to })
+}

@@ -50,6 +50,9 @@ type welcomed struct {
 
 // Dial implements link.Network.
 func (n *network) Dial(ctx context.Context, addr string, hello *linkpb.Hello) (link.UpConn, *linkpb.Welcome, error) {
+	if to, relay := link.SplitDetour(addr); relay != "" {
+		return n.dialThrough(ctx, relay, to, hello)
+	}
 	return n.dial(ctx, addr, false, func(d *dial, server *incarnation, answer chan<- raft.RPCResponse) bool {
 		return n.admit(d, addr, clone(hello), server, answer)
 	})
@@ -135,6 +138,9 @@ func (w *World) handlerOf(i *incarnation) link.Handler {
 
 // Ask implements link.Network.
 func (n *network) Ask(ctx context.Context, addr string, q *linkpb.Question) (*linkpb.Answer, error) {
+	if to, relay := link.SplitDetour(addr); relay != "" {
+		return n.askThrough(ctx, relay, to, q)
+	}
 	kind := "ask/" + kindOf(q)
 	x := &exchange{
 		from: n.inc, addr: addr, kind: kind, reply: kind + "-reply", prompt: true,

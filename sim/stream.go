@@ -31,6 +31,8 @@ type end struct {
 	inc   *incarnation // nil for an application's end
 	// kind is the beginning of the Kind of the frames that this end sends.
 	kind string
+	// relayedTo is the other end at the same relay, to which pings and their answers go on; or nil.
+	relayedTo *end
 
 	// flying is what this end has sent and what has not arrived yet.
 	flying  []item
@@ -221,6 +223,9 @@ func (e *end) take(it item) {
 	switch {
 	case it.fin:
 		e.fail(ErrBroken)
+	case e.relayedTo != nil && (it.ping != nil || it.pong != nil):
+		e.relayedTo.enqueue(it)
+		e.relayedTo.pump()
 	case it.pong != nil:
 		close(it.pong)
 	case e.err == nil && it.ping != nil:

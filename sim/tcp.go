@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"net"
@@ -19,6 +20,9 @@ import (
 
 // retransmitAfter is how often bytes that a cut has stopped are sent again.
 const retransmitAfter = 200 * time.Millisecond
+
+// handshakeTimeout is that of package trust.
+const handshakeTimeout = 5 * time.Second
 
 type tcpAddr string
 
@@ -57,11 +61,11 @@ func (l *tcpListener) Close() error {
 	return nil
 }
 
-// dialTCP implements link.DialFunc.
-func (i *incarnation) dialTCP(ctx context.Context, addr string) (net.Conn, error) {
+// connectTCP makes a connection, which takes one round trip.
+func (i *incarnation) connectTCP(ctx context.Context, addr string) (net.Conn, error) {
 	w := i.host.w
-	if err := i.handshakes(ctx, addr); err != nil {
-		return nil, err
+	if err := (&network{w: w, inc: i}).Connect(ctx, addr); err != nil {
+		return nil, &net.OpError{Op: "dial", Err: err}
 	}
 	w.mu.Lock()
 	server := w.routes[addr].inc
@@ -82,7 +86,7 @@ func (i *incarnation) dialTCP(ctx context.Context, addr string) (net.Conn, error
 	}
 }
 
-// handshakes makes the round trips of TCP and TLS.
+// handshakes makes only the round trips of TCP and TLS, for a tenant's login.
 func (i *incarnation) handshakes(ctx context.Context, addr string) error {
 	n := &network{w: i.host.w, inc: i}
 	connecting, cancel := context.WithTimeout(ctx, link.ConnectTimeout)
@@ -91,6 +95,30 @@ func (i *incarnation) handshakes(ctx context.Context, addr string) error {
 		return &net.OpError{Op: "dial", Err: err}
 	}
 	return n.Connect(ctx, addr)
+}
+
+// withHandshake stands for TLS: it sends one byte on each new connection, and waits for acceptHandshake's answer.
+func withHandshake(connect link.DialFunc) link.DialFunc {
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		conn, err := connect(ctx, addr)
+		if err != nil {
+			return nil, err
+		}
+		ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+		defer cancel()
+		stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+		_, _ = conn.Write([]byte{0}) // if this fails, the read does too
+		if _, err := conn.Read([]byte{0}); !stop() || err != nil {
+			_ = conn.Close()
+			return nil, cmp.Or(ctx.Err(), err)
+		}
+		return conn, nil
+	}
+}
+
+func acceptHandshake(conn net.Conn) (net.Conn, error) {
+	_, err := io.CopyN(conn, conn, 1)
+	return conn, err
 }
 
 // tcpConn is one end of a connection. Its writes never block.

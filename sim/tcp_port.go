@@ -18,19 +18,21 @@ func (m *Member) newAgent(inc *incarnation, cfg agent.Config) (*agent.Agent, err
 	if !m.c.cfg.TCP {
 		return agent.New(cfg)
 	}
-	client := link.NewClient(inc.dialTCP)
+	connect := link.WithConnectTimeout(inc.connectTCP)
+	client := link.NewClient(link.WithDetours(connect, withHandshake))
 	context.AfterFunc(inc.ctx, client.Close)
 	var mux *link.Mux
 	cfg.Network = client
 	cfg.Transport = func(raft.ServerID) raft.Transport {
-		stream := func(p link.Protocol) raftStream { return raftStream{mux.Raft(p), p, inc} }
+		stream := func(p link.Protocol) raftStream { return raftStream{mux.Raft(p), p, inc, withHandshake(connect)} }
 		return hraft.NewTransport(hraft.Streams{Library: stream(link.RaftLibrary), Appends: stream(link.RaftAppends)}, nil, cfg.Log)
 	}
 	a, err := agent.New(cfg)
 	if err != nil {
 		return nil, err
 	}
-	mux = link.NewMux(inc.listenTCP(), a.ServerID(), nil)
+	mux = link.NewMux(inc.listenTCP(), a.ServerID(), acceptHandshake)
+	mux.Relay(a.RelaysTo, connect)
 	m.c.W.spawn(func() { _ = mux.Run(inc.ctx) })
 	m.c.W.spawn(func() { _ = link.Serve(inc.ctx, mux.Links(), a) })
 	return a, nil
@@ -41,10 +43,11 @@ type raftStream struct {
 	net.Listener
 	protocol link.Protocol
 	inc      *incarnation
+	dial     link.DialFunc
 }
 
 func (s raftStream) Dial(server raft.ServerID, addr string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(s.inc.ctx, timeout)
 	defer cancel()
-	return link.DialRaft(ctx, s.inc.dialTCP, s.protocol, addr, string(server))
+	return link.DialRaft(ctx, s.dial, s.protocol, addr, string(server))
 }

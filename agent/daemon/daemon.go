@@ -198,14 +198,15 @@ func (d *Daemon) openAgent() error {
 		return err
 	}
 	d.mux = link.NewMux(d.peer, id, d.trust.Accept)
-	d.client = link.NewClient(d.dialer(link.ConnectTimeout))
+	connect := link.WithConnectTimeout(connectTCP)
+	d.client = link.NewClient(link.WithDetours(connect, d.secured))
 	d.self = link.NewClient(func(context.Context, string) (net.Conn, error) { return d.mux.DialSelf() })
 	d.undo = append(d.undo, d.client.Close, d.self.Close)
 
 	cfg := agent.Config{
 		Name: d.opt.Name, Address: address, Incarnation: incarnation, Software: d.opt.Version,
 		Clock: d.kernel.clock, Wall: time.Now, Rand: rand.Reader,
-		Network: d.client, Self: d.self, Gossip: poolView{d.pool}, Store: recoveryDisk{d.data, d.log},
+		Network: d.client, Self: d.self, Detours: !d.opt.acceptsPlaintext(), Gossip: poolView{d.pool}, Store: recoveryDisk{d.data, d.log},
 		Open: d.openStores, Transport: d.transport,
 		Bootstrap: membership.DefaultConfig(), Consensus: consensus.DefaultConfig(),
 		Host: d.host(), UDPProblem: d.pool.UDPProblem, NameOfStopped: d.pool.NameOfStopped,
@@ -236,6 +237,9 @@ func (d *Daemon) openAgent() error {
 	d.adaptToDev(&cfg)
 	if d.agent, err = agent.New(cfg); err != nil {
 		return fmt.Errorf("create the agent: %w", err)
+	}
+	if cfg.Detours {
+		d.mux.Relay(d.agent.RelaysTo, connect)
 	}
 	host.services.Seen, host.services.Security = d.seen, d.security
 	d.serve(d.agent, service.New(d.agent, host.services))
@@ -277,7 +281,7 @@ func (d *Daemon) openStores() (*hraft.Stores, error) {
 func (d *Daemon) transport(raft.ServerID) raft.Transport {
 	address := func(id raft.ServerID) (string, bool) { return d.pool.Address(string(id)) }
 	stream := func(p link.Protocol) hraft.Stream {
-		return &raftStream{Listener: d.mux.Raft(p), protocol: p, addr: d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), dial: d.dialer(0), life: d.raftLife}
+		return &raftStream{Listener: d.mux.Raft(p), protocol: p, addr: d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), dial: d.secured(connectTCP), life: d.raftLife}
 	}
 	return hraft.NewTransport(hraft.Streams{Library: stream(link.RaftLibrary), Appends: stream(link.RaftAppends)}, address, d.log)
 }

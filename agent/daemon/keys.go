@@ -25,6 +25,9 @@ func (o Options) trust() trust.Config {
 	}
 }
 
+// acceptsPlaintext reports whether a peer may connect without a key.
+func (o Options) acceptsPlaintext() bool { return o.KeyFile == "" || o.trust().Plaintext }
+
 // validateKeys checks that the key file and the certificates can be loaded.
 func (o Options) validateKeys() error {
 	var missing error
@@ -92,21 +95,20 @@ func watchExpiry(ctx context.Context, soon func() bool, warn func()) {
 	}
 }
 
-// dialer returns a function that connects to another agent, with mutual authentication. timeout
-// limits only the TCP connect; 0 means no limit.
-func (d *Daemon) dialer(timeout time.Duration) link.DialFunc {
-	return func(ctx context.Context, addr string) (net.Conn, error) {
-		return d.trust.Dial(ctx, addr, func(ctx context.Context, addr string) (net.Conn, error) {
-			return mtu.Dial(ctx, net.Dialer{Timeout: timeout}, addr)
-		})
-	}
+// secured adds mutual authentication to a function that connects to another agent.
+func (d *Daemon) secured(connect link.DialFunc) link.DialFunc {
+	return func(ctx context.Context, addr string) (net.Conn, error) { return d.trust.Dial(ctx, addr, connect) }
+}
+
+func connectTCP(ctx context.Context, addr string) (net.Conn, error) {
+	return mtu.Dial(ctx, net.Dialer{}, addr)
 }
 
 // security describes the keys and the certificate for the status.
 func (d *Daemon) security() service.Security {
 	foreignTargets, _ := d.pool.ForeignTargets()
 	return service.Security{
-		Keys: d.trust.Keys(), Plaintext: d.opt.KeyFile == "" || d.opt.trust().Plaintext,
+		Keys: d.trust.Keys(), Plaintext: d.opt.acceptsPlaintext(),
 		Expires: d.trust.Expires(), Renew: d.trust.ExpiresSoon(), ForeignTargets: foreignTargets,
 	}
 }

@@ -18,7 +18,8 @@ const freshAnswerWait = time.Second
 // a failover, so it falls back on the last answer. A slow lookup goes on meanwhile, for as long as the
 // system's resolver retries. Otherwise a dead first name server would hide new addresses for ever.
 type resolver struct {
-	lookup func(ctx context.Context, host string) ([]string, error)
+	lookup  func(ctx context.Context, host string) ([]string, error)
+	connect link.DialFunc
 	// life is cancelled by close, which ends the lookups.
 	life    context.Context
 	end     context.CancelFunc
@@ -39,6 +40,9 @@ type hostLookup struct {
 
 func newResolver(lookup func(context.Context, string) ([]string, error)) *resolver {
 	r := &resolver{lookup: lookup, last: make(map[string][]string), running: make(map[string]*hostLookup)}
+	r.connect = link.WithConnectTimeout(func(ctx context.Context, address string) (net.Conn, error) {
+		return mtu.Dial(ctx, net.Dialer{KeepAlive: -1}, address) // the link's own pings replace TCP's
+	})
 	r.life, r.end = context.WithCancel(context.Background())
 	return r
 }
@@ -113,9 +117,7 @@ func (r *resolver) dial(ctx context.Context, address string) (conn net.Conn, err
 	}
 	ips, err := r.resolve(ctx, host)
 	for _, i := range rand.Perm(len(ips)) {
-		// The link's own pings replace TCP's.
-		dialer := net.Dialer{Timeout: link.ConnectTimeout, KeepAlive: -1}
-		if conn, err = mtu.Dial(ctx, dialer, net.JoinHostPort(ips[i], port)); err == nil {
+		if conn, err = r.connect(ctx, net.JoinHostPort(ips[i], port)); err == nil {
 			break
 		}
 	}

@@ -371,7 +371,7 @@ func (x FoundingAnswer_Standing) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FoundingAnswer_Standing.Descriptor instead.
 func (FoundingAnswer_Standing) EnumDescriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{60, 0}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{61, 0}
 }
 
 type SnapshotRequest struct {
@@ -721,7 +721,9 @@ type Hello struct {
 	// an older one.
 	Link uint64 `protobuf:"varint,6,opt,name=link,proto3" json:"link,omitempty"`
 	// Older agents leave it unset, and cannot become Raft members.
-	Server        *HelloServer `protobuf:"bytes,7,opt,name=server,proto3" json:"server,omitempty"`
+	Server *HelloServer `protobuf:"bytes,7,opt,name=server,proto3" json:"server,omitempty"`
+	// The link takes a detour through another server, so it shows no path between this agent and the leader.
+	Relayed       bool `protobuf:"varint,8,opt,name=relayed,proto3" json:"relayed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -803,6 +805,13 @@ func (x *Hello) GetServer() *HelloServer {
 		return x.Server
 	}
 	return nil
+}
+
+func (x *Hello) GetRelayed() bool {
+	if x != nil {
+		return x.Relayed
+	}
+	return false
 }
 
 // HelloServer is what a leader must know about an agent to make it a member of Raft.
@@ -5289,8 +5298,10 @@ type TermAnswer struct {
 	// Answers Term.election: how long the member's latest test write took, or has taken so far. Agents
 	// up to 0.10.0 send 0.
 	DiskDelayNanos uint64 `protobuf:"varint,13,opt,name=disk_delay_nanos,json=diskDelayNanos,proto3" json:"disk_delay_nanos,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Set if the member would relay a connection to the leader. Agents up to 0.10.0 leave it unset.
+	Relay         *RelayOffer `protobuf:"bytes,14,opt,name=relay,proto3" json:"relay,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TermAnswer) Reset() {
@@ -5414,6 +5425,75 @@ func (x *TermAnswer) GetDiskDelayNanos() uint64 {
 	return 0
 }
 
+func (x *TermAnswer) GetRelay() *RelayOffer {
+	if x != nil {
+		return x.Relay
+	}
+	return nil
+}
+
+// RelayOffer describes a member's own, direct link to the leader.
+type RelayOffer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	LeaderAddress string                 `protobuf:"bytes,1,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
+	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	// The time since the last frame arrived on that link.
+	HeardAgoNanos uint64 `protobuf:"varint,3,opt,name=heard_ago_nanos,json=heardAgoNanos,proto3" json:"heard_ago_nanos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RelayOffer) Reset() {
+	*x = RelayOffer{}
+	mi := &file_link_linkpb_link_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RelayOffer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RelayOffer) ProtoMessage() {}
+
+func (x *RelayOffer) ProtoReflect() protoreflect.Message {
+	mi := &file_link_linkpb_link_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RelayOffer.ProtoReflect.Descriptor instead.
+func (*RelayOffer) Descriptor() ([]byte, []int) {
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *RelayOffer) GetLeaderAddress() string {
+	if x != nil {
+		return x.LeaderAddress
+	}
+	return ""
+}
+
+func (x *RelayOffer) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *RelayOffer) GetHeardAgoNanos() uint64 {
+	if x != nil {
+		return x.HeardAgoNanos
+	}
+	return 0
+}
+
 // LogEnd is the last entry of a Raft log. Of two logs, the one with the higher last term is newer.
 // If the terms are equal, the one with the higher index is newer.
 type LogEnd struct {
@@ -5426,7 +5506,7 @@ type LogEnd struct {
 
 func (x *LogEnd) Reset() {
 	*x = LogEnd{}
-	mi := &file_link_linkpb_link_proto_msgTypes[52]
+	mi := &file_link_linkpb_link_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5438,7 +5518,7 @@ func (x *LogEnd) String() string {
 func (*LogEnd) ProtoMessage() {}
 
 func (x *LogEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[52]
+	mi := &file_link_linkpb_link_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5451,7 +5531,7 @@ func (x *LogEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEnd.ProtoReflect.Descriptor instead.
 func (*LogEnd) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{52}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LogEnd) GetTerm() uint64 {
@@ -5484,7 +5564,7 @@ type Founding struct {
 
 func (x *Founding) Reset() {
 	*x = Founding{}
-	mi := &file_link_linkpb_link_proto_msgTypes[53]
+	mi := &file_link_linkpb_link_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5496,7 +5576,7 @@ func (x *Founding) String() string {
 func (*Founding) ProtoMessage() {}
 
 func (x *Founding) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[53]
+	mi := &file_link_linkpb_link_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5509,7 +5589,7 @@ func (x *Founding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Founding.ProtoReflect.Descriptor instead.
 func (*Founding) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{53}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Founding) GetFounding() isFounding_Founding {
@@ -5596,7 +5676,7 @@ type FoundingList struct {
 
 func (x *FoundingList) Reset() {
 	*x = FoundingList{}
-	mi := &file_link_linkpb_link_proto_msgTypes[54]
+	mi := &file_link_linkpb_link_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5608,7 +5688,7 @@ func (x *FoundingList) String() string {
 func (*FoundingList) ProtoMessage() {}
 
 func (x *FoundingList) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[54]
+	mi := &file_link_linkpb_link_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5621,7 +5701,7 @@ func (x *FoundingList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingList.ProtoReflect.Descriptor instead.
 func (*FoundingList) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{54}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FoundingList) GetClusterId() string {
@@ -5656,7 +5736,7 @@ type FoundingMember struct {
 
 func (x *FoundingMember) Reset() {
 	*x = FoundingMember{}
-	mi := &file_link_linkpb_link_proto_msgTypes[55]
+	mi := &file_link_linkpb_link_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5668,7 +5748,7 @@ func (x *FoundingMember) String() string {
 func (*FoundingMember) ProtoMessage() {}
 
 func (x *FoundingMember) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[55]
+	mi := &file_link_linkpb_link_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5681,7 +5761,7 @@ func (x *FoundingMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingMember.ProtoReflect.Descriptor instead.
 func (*FoundingMember) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{55}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *FoundingMember) GetName() string {
@@ -5715,7 +5795,7 @@ type Promise struct {
 
 func (x *Promise) Reset() {
 	*x = Promise{}
-	mi := &file_link_linkpb_link_proto_msgTypes[56]
+	mi := &file_link_linkpb_link_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5727,7 +5807,7 @@ func (x *Promise) String() string {
 func (*Promise) ProtoMessage() {}
 
 func (x *Promise) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[56]
+	mi := &file_link_linkpb_link_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5740,7 +5820,7 @@ func (x *Promise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Promise.ProtoReflect.Descriptor instead.
 func (*Promise) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{56}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Promise) GetList() *FoundingList {
@@ -5761,7 +5841,7 @@ type Abandon struct {
 
 func (x *Abandon) Reset() {
 	*x = Abandon{}
-	mi := &file_link_linkpb_link_proto_msgTypes[57]
+	mi := &file_link_linkpb_link_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5773,7 +5853,7 @@ func (x *Abandon) String() string {
 func (*Abandon) ProtoMessage() {}
 
 func (x *Abandon) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[57]
+	mi := &file_link_linkpb_link_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5786,7 +5866,7 @@ func (x *Abandon) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Abandon.ProtoReflect.Descriptor instead.
 func (*Abandon) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{57}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Abandon) GetClusterId() string {
@@ -5807,7 +5887,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_link_linkpb_link_proto_msgTypes[58]
+	mi := &file_link_linkpb_link_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5819,7 +5899,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[58]
+	mi := &file_link_linkpb_link_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5832,7 +5912,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{58}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Start) GetClusterId() string {
@@ -5855,7 +5935,7 @@ type Inquire struct {
 
 func (x *Inquire) Reset() {
 	*x = Inquire{}
-	mi := &file_link_linkpb_link_proto_msgTypes[59]
+	mi := &file_link_linkpb_link_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5867,7 +5947,7 @@ func (x *Inquire) String() string {
 func (*Inquire) ProtoMessage() {}
 
 func (x *Inquire) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[59]
+	mi := &file_link_linkpb_link_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5880,7 +5960,7 @@ func (x *Inquire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inquire.ProtoReflect.Descriptor instead.
 func (*Inquire) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{59}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Inquire) GetClusterId() string {
@@ -5915,7 +5995,7 @@ type FoundingAnswer struct {
 
 func (x *FoundingAnswer) Reset() {
 	*x = FoundingAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[60]
+	mi := &file_link_linkpb_link_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5927,7 +6007,7 @@ func (x *FoundingAnswer) String() string {
 func (*FoundingAnswer) ProtoMessage() {}
 
 func (x *FoundingAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[60]
+	mi := &file_link_linkpb_link_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5940,7 +6020,7 @@ func (x *FoundingAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingAnswer.ProtoReflect.Descriptor instead.
 func (*FoundingAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{60}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FoundingAnswer) GetOk() bool {
@@ -6012,7 +6092,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x06naming\"p\n" +
 	"\tDownBatch\x123\n" +
 	"\awelcome\x18\x01 \x01(\v2\x19.raftlock.link.v1.WelcomeR\awelcome\x12.\n" +
-	"\x06frames\x18\x02 \x03(\v2\x16.raftlock.link.v1.DownR\x06frames\"\xeb\x01\n" +
+	"\x06frames\x18\x02 \x03(\v2\x16.raftlock.link.v1.DownR\x06frames\"\x85\x02\n" +
 	"\x05Hello\x12\x1f\n" +
 	"\vversion_min\x18\x01 \x01(\rR\n" +
 	"versionMin\x12\x1f\n" +
@@ -6023,7 +6103,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x05agent\x18\x04 \x01(\tR\x05agent\x12 \n" +
 	"\vincarnation\x18\x05 \x01(\x04R\vincarnation\x12\x12\n" +
 	"\x04link\x18\x06 \x01(\x04R\x04link\x125\n" +
-	"\x06server\x18\a \x01(\v2\x1d.raftlock.link.v1.HelloServerR\x06server\"\x83\x02\n" +
+	"\x06server\x18\a \x01(\v2\x1d.raftlock.link.v1.HelloServerR\x06server\x12\x18\n" +
+	"\arelayed\x18\b \x01(\bR\arelayed\"\x83\x02\n" +
 	"\vHelloServer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -6438,7 +6519,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\brecovery\x18\n" +
 	" \x01(\v2 .raftlock.link.v1.RecoveryAnswerH\x00R\brecovery\x12 \n" +
 	"\vincarnation\x18\b \x01(\x04R\vincarnationB\b\n" +
-	"\x06answer\"\xb2\x03\n" +
+	"\x06answer\"\xe6\x03\n" +
 	"\n" +
 	"TermAnswer\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1b\n" +
@@ -6454,7 +6535,13 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	" \x01(\x04R\bsilentIn\x12 \n" +
 	"\vunreachable\x18\v \x03(\tR\vunreachable\x12\x1a\n" +
 	"\belecting\x18\f \x01(\bR\belecting\x12(\n" +
-	"\x10disk_delay_nanos\x18\r \x01(\x04R\x0ediskDelayNanos\"2\n" +
+	"\x10disk_delay_nanos\x18\r \x01(\x04R\x0ediskDelayNanos\x122\n" +
+	"\x05relay\x18\x0e \x01(\v2\x1c.raftlock.link.v1.RelayOfferR\x05relay\"o\n" +
+	"\n" +
+	"RelayOffer\x12%\n" +
+	"\x0eleader_address\x18\x01 \x01(\tR\rleaderAddress\x12\x12\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\x12&\n" +
+	"\x0fheard_ago_nanos\x18\x03 \x01(\x04R\rheardAgoNanos\"2\n" +
 	"\x06LogEnd\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\"\xec\x01\n" +
@@ -6527,7 +6614,7 @@ func file_link_linkpb_link_proto_rawDescGZIP() []byte {
 }
 
 var file_link_linkpb_link_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_link_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_link_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_link_linkpb_link_proto_goTypes = []any{
 	(Membership)(0),              // 0: raftlock.link.v1.Membership
 	(Memory)(0),                  // 1: raftlock.link.v1.Memory
@@ -6587,26 +6674,27 @@ var file_link_linkpb_link_proto_goTypes = []any{
 	(*RaftServer)(nil),           // 55: raftlock.link.v1.RaftServer
 	(*Answer)(nil),               // 56: raftlock.link.v1.Answer
 	(*TermAnswer)(nil),           // 57: raftlock.link.v1.TermAnswer
-	(*LogEnd)(nil),               // 58: raftlock.link.v1.LogEnd
-	(*Founding)(nil),             // 59: raftlock.link.v1.Founding
-	(*FoundingList)(nil),         // 60: raftlock.link.v1.FoundingList
-	(*FoundingMember)(nil),       // 61: raftlock.link.v1.FoundingMember
-	(*Promise)(nil),              // 62: raftlock.link.v1.Promise
-	(*Abandon)(nil),              // 63: raftlock.link.v1.Abandon
-	(*Start)(nil),                // 64: raftlock.link.v1.Start
-	(*Inquire)(nil),              // 65: raftlock.link.v1.Inquire
-	(*FoundingAnswer)(nil),       // 66: raftlock.link.v1.FoundingAnswer
-	nil,                          // 67: raftlock.link.v1.TenantUse.RefusalsEntry
-	nil,                          // 68: raftlock.link.v1.Beat.PreferredWaitNanosEntry
-	(*command.Command)(nil),      // 69: raftlock.command.v1.Command
-	(*command.Holder)(nil),       // 70: raftlock.command.v1.Holder
-	(command.Gone)(0),            // 71: raftlock.command.v1.Gone
-	(command.EndReason)(0),       // 72: raftlock.command.v1.EndReason
-	(*command.Pair)(nil),         // 73: raftlock.command.v1.Pair
-	(*command.Result)(nil),       // 74: raftlock.command.v1.Result
-	(*command.Standing)(nil),     // 75: raftlock.command.v1.Standing
-	(command.Code)(0),            // 76: raftlock.command.v1.Code
-	(*command.Process)(nil),      // 77: raftlock.command.v1.Process
+	(*RelayOffer)(nil),           // 58: raftlock.link.v1.RelayOffer
+	(*LogEnd)(nil),               // 59: raftlock.link.v1.LogEnd
+	(*Founding)(nil),             // 60: raftlock.link.v1.Founding
+	(*FoundingList)(nil),         // 61: raftlock.link.v1.FoundingList
+	(*FoundingMember)(nil),       // 62: raftlock.link.v1.FoundingMember
+	(*Promise)(nil),              // 63: raftlock.link.v1.Promise
+	(*Abandon)(nil),              // 64: raftlock.link.v1.Abandon
+	(*Start)(nil),                // 65: raftlock.link.v1.Start
+	(*Inquire)(nil),              // 66: raftlock.link.v1.Inquire
+	(*FoundingAnswer)(nil),       // 67: raftlock.link.v1.FoundingAnswer
+	nil,                          // 68: raftlock.link.v1.TenantUse.RefusalsEntry
+	nil,                          // 69: raftlock.link.v1.Beat.PreferredWaitNanosEntry
+	(*command.Command)(nil),      // 70: raftlock.command.v1.Command
+	(*command.Holder)(nil),       // 71: raftlock.command.v1.Holder
+	(command.Gone)(0),            // 72: raftlock.command.v1.Gone
+	(command.EndReason)(0),       // 73: raftlock.command.v1.EndReason
+	(*command.Pair)(nil),         // 74: raftlock.command.v1.Pair
+	(*command.Result)(nil),       // 75: raftlock.command.v1.Result
+	(*command.Standing)(nil),     // 76: raftlock.command.v1.Standing
+	(command.Code)(0),            // 77: raftlock.command.v1.Code
+	(*command.Process)(nil),      // 78: raftlock.command.v1.Process
 }
 var file_link_linkpb_link_proto_depIdxs = []int32{
 	11, // 0: raftlock.link.v1.UpBatch.hello:type_name -> raftlock.link.v1.Hello
@@ -6617,15 +6705,15 @@ var file_link_linkpb_link_proto_depIdxs = []int32{
 	12, // 5: raftlock.link.v1.Hello.server:type_name -> raftlock.link.v1.HelloServer
 	2,  // 6: raftlock.link.v1.Welcome.refusal:type_name -> raftlock.link.v1.Welcome.Refusal
 	14, // 7: raftlock.link.v1.Welcome.tenant:type_name -> raftlock.link.v1.TenantWelcome
-	67, // 8: raftlock.link.v1.TenantUse.refusals:type_name -> raftlock.link.v1.TenantUse.RefusalsEntry
+	68, // 8: raftlock.link.v1.TenantUse.refusals:type_name -> raftlock.link.v1.TenantUse.RefusalsEntry
 	18, // 9: raftlock.link.v1.Up.beat:type_name -> raftlock.link.v1.Beat
 	22, // 10: raftlock.link.v1.Up.propose:type_name -> raftlock.link.v1.Propose
 	24, // 11: raftlock.link.v1.Up.query:type_name -> raftlock.link.v1.Query
 	19, // 12: raftlock.link.v1.Beat.vitals:type_name -> raftlock.link.v1.Vitals
-	68, // 13: raftlock.link.v1.Beat.preferred_wait_nanos:type_name -> raftlock.link.v1.Beat.PreferredWaitNanosEntry
+	69, // 13: raftlock.link.v1.Beat.preferred_wait_nanos:type_name -> raftlock.link.v1.Beat.PreferredWaitNanosEntry
 	20, // 14: raftlock.link.v1.Vitals.tenant_port:type_name -> raftlock.link.v1.TenantPort
 	21, // 15: raftlock.link.v1.TenantPort.problems:type_name -> raftlock.link.v1.TenantProblem
-	69, // 16: raftlock.link.v1.Propose.command:type_name -> raftlock.command.v1.Command
+	70, // 16: raftlock.link.v1.Propose.command:type_name -> raftlock.command.v1.Command
 	23, // 17: raftlock.link.v1.Propose.trace:type_name -> raftlock.link.v1.Trace
 	25, // 18: raftlock.link.v1.Query.get:type_name -> raftlock.link.v1.GetLock
 	30, // 19: raftlock.link.v1.Query.list:type_name -> raftlock.link.v1.ListLocks
@@ -6638,36 +6726,36 @@ var file_link_linkpb_link_proto_depIdxs = []int32{
 	27, // 26: raftlock.link.v1.LockChanges.position:type_name -> raftlock.link.v1.Position
 	27, // 27: raftlock.link.v1.LockChange.position:type_name -> raftlock.link.v1.Position
 	3,  // 28: raftlock.link.v1.LockChange.what:type_name -> raftlock.link.v1.LockChange.What
-	70, // 29: raftlock.link.v1.LockChange.holder:type_name -> raftlock.command.v1.Holder
-	71, // 30: raftlock.link.v1.LockChange.gone:type_name -> raftlock.command.v1.Gone
-	72, // 31: raftlock.link.v1.LockChange.ended:type_name -> raftlock.command.v1.EndReason
-	73, // 32: raftlock.link.v1.ListLocks.metadata:type_name -> raftlock.command.v1.Pair
+	71, // 29: raftlock.link.v1.LockChange.holder:type_name -> raftlock.command.v1.Holder
+	72, // 30: raftlock.link.v1.LockChange.gone:type_name -> raftlock.command.v1.Gone
+	73, // 31: raftlock.link.v1.LockChange.ended:type_name -> raftlock.command.v1.EndReason
+	74, // 32: raftlock.link.v1.ListLocks.metadata:type_name -> raftlock.command.v1.Pair
 	33, // 33: raftlock.link.v1.Down.beat:type_name -> raftlock.link.v1.BeatAnswer
 	34, // 34: raftlock.link.v1.Down.proposed:type_name -> raftlock.link.v1.Proposed
 	35, // 35: raftlock.link.v1.Down.notice:type_name -> raftlock.link.v1.Notice
 	36, // 36: raftlock.link.v1.Down.query:type_name -> raftlock.link.v1.QueryAnswer
 	0,  // 37: raftlock.link.v1.BeatAnswer.membership:type_name -> raftlock.link.v1.Membership
 	4,  // 38: raftlock.link.v1.Proposed.outcome:type_name -> raftlock.link.v1.Proposed.Outcome
-	74, // 39: raftlock.link.v1.Proposed.result:type_name -> raftlock.command.v1.Result
+	75, // 39: raftlock.link.v1.Proposed.result:type_name -> raftlock.command.v1.Result
 	23, // 40: raftlock.link.v1.Proposed.holder:type_name -> raftlock.link.v1.Trace
-	70, // 41: raftlock.link.v1.Proposed.held_by:type_name -> raftlock.command.v1.Holder
-	75, // 42: raftlock.link.v1.Notice.standing:type_name -> raftlock.command.v1.Standing
-	72, // 43: raftlock.link.v1.Notice.ended:type_name -> raftlock.command.v1.EndReason
+	71, // 41: raftlock.link.v1.Proposed.held_by:type_name -> raftlock.command.v1.Holder
+	76, // 42: raftlock.link.v1.Notice.standing:type_name -> raftlock.command.v1.Standing
+	73, // 43: raftlock.link.v1.Notice.ended:type_name -> raftlock.command.v1.EndReason
 	39, // 44: raftlock.link.v1.QueryAnswer.locks:type_name -> raftlock.link.v1.LockInfo
 	38, // 45: raftlock.link.v1.QueryAnswer.sessions:type_name -> raftlock.link.v1.SessionInfo
 	28, // 46: raftlock.link.v1.QueryAnswer.changes:type_name -> raftlock.link.v1.LockChanges
 	37, // 47: raftlock.link.v1.QueryAnswer.counts:type_name -> raftlock.link.v1.LockCounts
 	15, // 48: raftlock.link.v1.QueryAnswer.tenant:type_name -> raftlock.link.v1.TenantUse
-	76, // 49: raftlock.link.v1.QueryAnswer.refusal:type_name -> raftlock.command.v1.Code
-	77, // 50: raftlock.link.v1.SessionInfo.processes:type_name -> raftlock.command.v1.Process
-	70, // 51: raftlock.link.v1.LockInfo.holder:type_name -> raftlock.command.v1.Holder
-	73, // 52: raftlock.link.v1.LockInfo.metadata:type_name -> raftlock.command.v1.Pair
+	77, // 49: raftlock.link.v1.QueryAnswer.refusal:type_name -> raftlock.command.v1.Code
+	78, // 50: raftlock.link.v1.SessionInfo.processes:type_name -> raftlock.command.v1.Process
+	71, // 51: raftlock.link.v1.LockInfo.holder:type_name -> raftlock.command.v1.Holder
+	74, // 52: raftlock.link.v1.LockInfo.metadata:type_name -> raftlock.command.v1.Pair
 	40, // 53: raftlock.link.v1.LockInfo.held_by:type_name -> raftlock.link.v1.LockHolder
 	41, // 54: raftlock.link.v1.LockInfo.queue:type_name -> raftlock.link.v1.LockWaiter
-	70, // 55: raftlock.link.v1.LockHolder.holder:type_name -> raftlock.command.v1.Holder
-	70, // 56: raftlock.link.v1.LockWaiter.waiter:type_name -> raftlock.command.v1.Holder
+	71, // 55: raftlock.link.v1.LockHolder.holder:type_name -> raftlock.command.v1.Holder
+	71, // 56: raftlock.link.v1.LockWaiter.waiter:type_name -> raftlock.command.v1.Holder
 	50, // 57: raftlock.link.v1.Question.term:type_name -> raftlock.link.v1.Term
-	59, // 58: raftlock.link.v1.Question.founding:type_name -> raftlock.link.v1.Founding
+	60, // 58: raftlock.link.v1.Question.founding:type_name -> raftlock.link.v1.Founding
 	52, // 59: raftlock.link.v1.Question.members:type_name -> raftlock.link.v1.Members
 	24, // 60: raftlock.link.v1.Question.read:type_name -> raftlock.link.v1.Query
 	43, // 61: raftlock.link.v1.Question.order:type_name -> raftlock.link.v1.Order
@@ -6676,8 +6764,8 @@ var file_link_linkpb_link_proto_depIdxs = []int32{
 	47, // 64: raftlock.link.v1.Recovery.survey:type_name -> raftlock.link.v1.Survey
 	48, // 65: raftlock.link.v1.Recovery.follow:type_name -> raftlock.link.v1.Follow
 	57, // 66: raftlock.link.v1.RecoveryAnswer.term:type_name -> raftlock.link.v1.TermAnswer
-	58, // 67: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
-	58, // 68: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
+	59, // 67: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
+	59, // 68: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
 	55, // 69: raftlock.link.v1.Term.candidate_members:type_name -> raftlock.link.v1.RaftServer
 	51, // 70: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
 	55, // 71: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
@@ -6687,31 +6775,32 @@ var file_link_linkpb_link_proto_depIdxs = []int32{
 	21, // 75: raftlock.link.v1.MembersAnswer.tenant_problems:type_name -> raftlock.link.v1.TenantProblem
 	19, // 76: raftlock.link.v1.RaftServer.vitals:type_name -> raftlock.link.v1.Vitals
 	57, // 77: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
-	66, // 78: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
+	67, // 78: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
 	53, // 79: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
 	36, // 80: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
 	45, // 81: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
 	49, // 82: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
 	1,  // 83: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
-	58, // 84: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
-	62, // 85: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
-	63, // 86: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
-	64, // 87: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
-	65, // 88: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
-	61, // 89: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
-	60, // 90: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
-	5,  // 91: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
-	8,  // 92: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
-	42, // 93: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
-	6,  // 94: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
-	10, // 95: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
-	56, // 96: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
-	7,  // 97: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
-	95, // [95:98] is the sub-list for method output_type
-	92, // [92:95] is the sub-list for method input_type
-	92, // [92:92] is the sub-list for extension type_name
-	92, // [92:92] is the sub-list for extension extendee
-	0,  // [0:92] is the sub-list for field type_name
+	59, // 84: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
+	58, // 85: raftlock.link.v1.TermAnswer.relay:type_name -> raftlock.link.v1.RelayOffer
+	63, // 86: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
+	64, // 87: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
+	65, // 88: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
+	66, // 89: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
+	62, // 90: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
+	61, // 91: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
+	5,  // 92: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
+	8,  // 93: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
+	42, // 94: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
+	6,  // 95: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
+	10, // 96: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
+	56, // 97: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
+	7,  // 98: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
+	96, // [96:99] is the sub-list for method output_type
+	93, // [93:96] is the sub-list for method input_type
+	93, // [93:93] is the sub-list for extension type_name
+	93, // [93:93] is the sub-list for extension extendee
+	0,  // [0:93] is the sub-list for field type_name
 }
 
 func init() { file_link_linkpb_link_proto_init() }
@@ -6781,7 +6870,7 @@ func file_link_linkpb_link_proto_init() {
 		(*Answer_Order)(nil),
 		(*Answer_Recovery)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[53].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[54].OneofWrappers = []any{
 		(*Founding_Promise)(nil),
 		(*Founding_Abandon)(nil),
 		(*Founding_Start)(nil),
@@ -6793,7 +6882,7 @@ func file_link_linkpb_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_link_linkpb_link_proto_rawDesc), len(file_link_linkpb_link_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   63,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

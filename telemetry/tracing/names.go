@@ -62,7 +62,7 @@ const (
 	Index    = attribute.Key(key.SpanIndex)
 	Commands = attribute.Key(key.SpanCommands)
 	// Leader is the leader's server id. Hops is how many connections away the leader
-	// is: 0 if this agent leads itself, otherwise 1. Repetitions is how many times the
+	// is: 0 if this agent leads itself, 2 on a detour, otherwise 1. Repetitions is how many times the
 	// request was sent again after the first time.
 	Leader      = attribute.Key(key.SpanLeader)
 	Hops        = attribute.Key(key.SpanLeader + ".hops")

@@ -15,6 +15,9 @@ type Agent struct {
 	// Server describes the Raft server that the agent runs or could run. It is nil for an agent
 	// that is too old to report it, and such an agent cannot become a Raft member.
 	Server *linkpb.HelloServer
+	// Relayed is true if the link takes a detour. Raft's messages take none, so such a link serves the
+	// agent's applications, but does not make it fit to vote.
+	Relayed bool
 	// LastBeat is when the last heartbeat arrived, on this leader's clock. Before the first
 	// one, it is when the link was made.
 	LastBeat time.Duration
@@ -42,7 +45,7 @@ func (l *Leader) Agents() []Agent {
 	out := make([]Agent, 0, len(l.links))
 	for d := range l.hosts {
 		out = append(out, Agent{
-			Name: d.hello.Agent, Incarnation: d.hello.Incarnation, Server: d.hello.Server, LastBeat: d.heardAt,
+			Name: d.hello.Agent, Incarnation: d.hello.Incarnation, Server: d.hello.Server, Relayed: d.hello.Relayed, LastBeat: d.heardAt,
 			PreferredWaitNanos: d.heard.GetPreferredWaitNanos(), Leaving: d.heard.GetLeaving(), Marked: d.heard.GetMarked(),
 			LeavingSince: d.leavingSince, Starting: d.heard.GetStarting(),
 		})

@@ -41,12 +41,12 @@ func (l *Leader) MarkTroubles(servers []*linkpb.RaftServer, self string) {
 	}
 }
 
-// workingLinks returns the links with a recent heartbeat, by server id. Of a restarted agent's two
+// workingLinks returns the direct links with a recent heartbeat, by server id. Of a restarted agent's two
 // links, it returns the one that was heard last. The caller holds mu.
 func (l *Leader) workingLinks(now time.Duration) map[string]*downlink {
 	working := make(map[string]*downlink)
 	for d := range l.hosts {
-		if d.heard == nil || now-d.heardAt >= HeartbeatTimeout {
+		if d.heard == nil || d.hello.Relayed || now-d.heardAt >= HeartbeatTimeout {
 			continue
 		}
 		id := d.hello.Server.GetId()

@@ -56,11 +56,11 @@ func (l *leading) agentOf(id string, linked []leader.Agent) leader.Agent {
 	return l.heard[id]
 }
 
-// linked reports whether a voter's agent has missed no heartbeat.
+// linked reports whether a voter's agent has a direct link, and has missed no heartbeat.
 func (s *Server) linked(id string, agents []leader.Agent) bool {
 	now := s.cfg.Clock()
 	return slices.ContainsFunc(agents, func(a leader.Agent) bool {
-		return a.Server.GetId() == id && now-a.LastBeat < linkSilentAfter
+		return a.Server.GetId() == id && !a.Relayed && now-a.LastBeat < linkSilentAfter
 	})
 }
 

@@ -23,7 +23,7 @@ const unwritten = math.MaxUint64
 func (mgr *Manager) noteStarting(agents []leader.Agent, now time.Duration) {
 	starting := make(map[uint64]uint64)
 	for _, a := range agents {
-		if !a.Starting || now-a.LastBeat > leader.HeartbeatTimeout {
+		if !a.Starting || a.Relayed || now-a.LastBeat > leader.HeartbeatTimeout {
 			continue
 		}
 		starting[a.Incarnation] = unwritten

@@ -127,7 +127,7 @@ func (mgr *Manager) member(m consensus.Server, facts *linkpb.RaftServer, agents 
 	}
 	contact := mgr.cfg.Leadership.Contact(m.ID)
 	x.Away = min(contact.Silence, max(now-mgr.since, 1))
-	x.Running = contact.Silence == 0 || linked && now-a.LastBeat <= leader.HeartbeatTimeout
+	x.Running = contact.Silence == 0 || (linked && !a.Relayed && now-a.LastBeat <= leader.HeartbeatTimeout)
 	if !linked && now-mgr.since < linkTime {
 		x.Away = max(x.Away, 1)
 	}
@@ -181,7 +181,7 @@ func (mgr *Manager) isSucceeded(m Server, agents map[string]linked) bool {
 // mayJoin reports whether an agent may become a member. Its binary must support the given cluster
 // version.
 func (a linked) mayJoin(version uint32) bool {
-	return !a.duplicates && !a.Server.Forwarder && a.Server.Version >= version
+	return !a.duplicates && !a.Relayed && !a.Server.Forwarder && a.Server.Version >= version
 }
 
 // candidate describes an agent that could become a member.

@@ -2,19 +2,18 @@ package route
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 const (
-	// askTimeout limits each question about who leads. It allows for one round trip between
-	// continents. A handshake takes longer there, but goes on, and serves a later question.
-	askTimeout = 500 * time.Millisecond
 	// farAnswer is how long an answer must take, for a first commit to be over before the next message arrives.
 	farAnswer = 20 * time.Millisecond
 	// askedMax limits how many agents are asked at once.
@@ -28,7 +27,8 @@ const (
 	roundsWithoutQuorum = 2
 )
 
-// target is the address and term of a presumed leader. The zero value means that none was found.
+// target is the address and term of a presumed leader. The address may be a link.Detour. The zero
+// value means that none was found.
 type target struct {
 	address string
 	term    uint64
@@ -118,7 +118,8 @@ func (s *search) reportNoLeader(p *poll) {
 // agents asked is used.
 //
 // If an agent names another server as leader, in a term greater than above, findLeader asks that
-// server too. The hint alone is not trusted: the server must claim the leadership itself.
+// server too. The hint alone is not trusted: the server must claim the leadership itself. If it
+// stays silent, it is also asked by a detour (detour.go).
 //
 // A far server's claim counts as soon as it has won the vote. It accepts links only after its first
 // commit, but that takes about as long as its answer and this agent's hello need to travel.
@@ -126,7 +127,7 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 	ctx, cancel := context.WithCancel(ctx)
 	type answer struct {
 		at string
-		*linkpb.Answer
+		reply
 	}
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -139,10 +140,10 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 		}
 		asked[to] = true
 		if r.IsOwn(to) {
-			answers <- answer{to, &linkpb.Answer{ServerId: r.cfg.ServerID, Answer: &linkpb.Answer_Term{Term: r.cfg.Raft.Term()}}}
+			answers <- answer{to, reply{Answer: &linkpb.Answer{ServerId: r.cfg.ServerID, Answer: &linkpb.Answer_Term{Term: r.cfg.Raft.Term()}}}}
 			return
 		}
-		all.Go(func() { answers <- answer{to, r.askWhoLeads(ctx, to)} })
+		all.Go(func() { answers <- answer{to, r.asker.ask(ctx, to)} })
 	}
 	for _, to := range addresses {
 		ask(to)
@@ -155,7 +156,7 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 	answered := make(map[string]bool) // by server id: one server may answer at two addresses
 	for received := 0; received < len(asked); received++ {
 		x := <-answers
-		if x.Answer == nil {
+		if x.Answer == nil && !link.IsDetour(x.at) {
 			p.failed = append(p.failed, x.at)
 		}
 		term := x.GetTerm()
@@ -163,7 +164,9 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 			continue
 		}
 		answered[x.ServerId] = true
-		r.noteMember(x.ServerId)
+		if r.IsOwn(x.at) {
+			r.noteMember(x.ServerId)
+		}
 		if !term.Standby {
 			p.answered++
 		}
@@ -180,6 +183,10 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 		if p.leader.address != "" && p.answered >= voters/2+1 {
 			break
 		}
+		if term.Relay.GetTerm() > max(above, p.leader.term) && !link.IsDetour(x.at) {
+			ask(term.Relay.LeaderAddress)
+			ask(r.detourToTry(x.at, x.reply))
+		}
 	}
 	// This server may have won while the answers were on their way.
 	if own := r.cfg.Raft.Term(); own.GetLeading() && own.Term > max(above, p.leader.term) {
@@ -189,18 +196,20 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 	return p
 }
 
-// askWhoLeads asks one agent. It returns nil if the agent does not answer or belongs to
-// another cluster.
-func (r *Router) askWhoLeads(ctx context.Context, to string) *linkpb.Answer {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
+var errOtherCluster = errors.New("the agent belongs to another cluster")
+
+// askWhoLeads asks one agent, and waits for its answer until ctx ends.
+func (r *Router) askWhoLeads(ctx context.Context, to string) (*linkpb.Answer, error) {
 	a, err := r.cfg.Network.Ask(ctx, to, &linkpb.Question{
 		From: r.cfg.Name, Question: &linkpb.Question_Term{Term: &linkpb.Term{}},
 	})
-	if err != nil || a.ClusterId != r.cfg.ClusterID() {
-		return nil
+	if err == nil && a.ClusterId != r.cfg.ClusterID() {
+		return nil, errOtherCluster
 	}
-	return a
+	if a.GetTerm().GetMember() { // also if the poll is over: a slow host should know, and ask, all voters
+		r.noteMember(a.ServerId)
+	}
+	return a, err
 }
 
 // Voters returns the addresses of possible voters, in this order: this agent if it is a Raft

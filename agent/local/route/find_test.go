@@ -23,6 +23,7 @@ func (c crowd) Address(string) (string, bool) { return "", false }
 // noRaft is the Raft server of an agent that runs none.
 type noRaft struct{}
 
+func (noRaft) Runs() bool                { return false }
 func (noRaft) Term() *linkpb.TermAnswer  { return &linkpb.TermAnswer{} }
 func (noRaft) OtherMembers() []string    { return nil }
 func (noRaft) LeaderLost(string, string) {}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // A NAT or a firewall can forget the link's connection and tell neither end. A slow leader is silent
@@ -16,8 +17,8 @@ const (
 	// pingAfter is how long the link must be silent before it is pinged, and how long the ping must
 	// stay unanswered before the leader is asked on another connection.
 	pingAfter = 500 * time.Millisecond
-	// promptAnswer is how soon the leader must answer on the other connection at first. Later tries
-	// get askTimeout, which a far leader needs.
+	// promptAnswer is how soon the leader must answer on the other connection at first. Later tries,
+	// and all on a path that is known to be slow, get as much time as a poll's questions.
 	promptAnswer = 250 * time.Millisecond
 	// pingGrace is how long the ping gets after that answer. A leader that wakes from a pause answers
 	// both at about the same time.
@@ -65,15 +66,20 @@ func (s *search) answersOnlyElsewhere(ctx context.Context, conn link.UpConn, out
 		sleep(unanswered, d)
 		return unanswered.Err() == nil && out.silence() >= time.Since(began)
 	}
-	for tries, wait, timeout := 0, pingAfter, promptAnswer; silentFor(wait); tries++ {
-		asking, cancel := context.WithTimeout(unanswered, timeout)
-		a := s.askWhoLeads(asking, leader.Address)
-		cancel()
+	for tries, wait := 0, pingAfter; silentFor(wait); tries++ {
+		var a *linkpb.Answer
+		if tries == 0 && s.asker.pathTo(leader.Path()).timeout <= askTimeout {
+			asking, cancel := context.WithTimeout(unanswered, promptAnswer)
+			a, _ = s.askWhoLeads(asking, leader.Path())
+			cancel()
+		} else if r := s.asker.ask(unanswered, leader.Path()); r.sent.After(began) {
+			a = r.Answer
+		}
 		if a.GetServerId() == leader.ServerID && a.GetTerm().GetLeading() {
 			return silentFor(pingGrace)
 		}
 		// The other connection may have been forgotten too. Its timeout has replaced it.
-		wait, timeout = s.retryDelay(tries), askTimeout
+		wait = s.retryDelay(tries)
 	}
 	return false
 }

@@ -14,7 +14,8 @@ import (
 const (
 	// dialTimeout limits one attempt to connect to the leader. It doubles after each timeout, up to
 	// dialTimeoutMax. Otherwise a busy leader would spend its time on handshakes that agents abandon.
-	// A new connection takes four round trips, which can be 1.2 s.
+	// A new connection takes four round trips, which can be 1.2 s. On a slower path, the link takes over
+	// the connection of a question, and gets as much time as that.
 	dialTimeout    = 1500 * time.Millisecond
 	dialTimeoutMax = 4 * time.Second
 	// relinksMax caps the backoff of reconnects to a leader that answers no heartbeats. The
@@ -30,9 +31,10 @@ const (
 // serveLink connects to the leader and serves the link until it ends. It returns an error only if
 // connecting failed.
 func (s *search) serveLink(ctx context.Context, to target) error {
+	address, relay := link.SplitDetour(to.address)
 	conn, welcome, err := s.dial(ctx, to)
 	if err != nil {
-		if hint := welcome.GetLeaderAddress(); errors.Is(err, link.ErrRefused) && hint != to.address {
+		if hint := welcome.GetLeaderAddress(); errors.Is(err, link.ErrRefused) && hint != address {
 			s.next = target{address: hint}
 		}
 		s.cfg.Log.Debug("cannot connect to leader", "to", to.address, "error", err)
@@ -43,57 +45,75 @@ func (s *search) serveLink(ctx context.Context, to target) error {
 	if welcome.Term != s.term {
 		s.term, s.relinks = welcome.Term, 0
 	}
+	leader := Leader{ServerID: welcome.ServerId, Address: address, Term: welcome.Term, Relay: relay}
 	up := link.NewOutbox[*link.Up](conn)
 	var both sync.WaitGroup
 	both.Go(up.Run)
 	live, end := context.WithCancel(ctx)
 	defer end()
 	out, later := newSender(up), target{}
+	s.setLink(leader, out)
+	defer s.setLink(Leader{}, nil)
 	both.Go(func() { s.watchBeats(live, up, out) })
 	both.Go(func() {
 		if later = s.awaitSuccessor(live, out); later.address != "" {
 			up.Close()
 		}
 	})
-	leader, forgotten := Leader{ServerID: welcome.ServerId, Address: to.address, Term: welcome.Term}, false
+	var forgotten, direct bool
 	both.Go(func() {
 		if forgotten = s.awaitForgotten(live, conn, out, leader); forgotten {
 			s.cfg.Log.Info("the link is silent, but the leader answers on another connection; reconnecting", "term", leader.Term)
 			up.Close()
 		}
 	})
-	s.setLeader(leader)
-	defer s.setLeader(Leader{})
 	hops := 1
 	if welcome.ServerId == s.cfg.ServerID {
 		hops = 0
+	} else if relay != "" {
+		hops = 2
+		s.cfg.Log.Warn("the leader does not answer directly: taking a detour", "to", address, "through", relay)
+		both.Go(func() {
+			if direct = s.awaitDirectPath(live, leader); direct {
+				s.cfg.Log.Info("the leader answers directly again; leaving the detour", "to", address)
+				up.Close()
+			}
+		})
 	}
 	s.cfg.Parts.LinkUp(&uplink.Link{Sender: out, LeaderID: welcome.ServerId, Hops: hops})
-	for {
-		frames, err := conn.Recv()
-		if err != nil {
-			break
-		}
+	s.receive(conn, out)
+	s.cfg.Parts.LinkDown()
+	if ctx.Err() == nil {
+		s.cfg.Raft.LeaderLost(welcome.ServerId, address)
+	}
+	end()
+	up.Close()
+	both.Wait()
+	switch {
+	case later.address != "":
+	case direct:
+		later = target{address, leader.Term}
+	case forgotten:
+		later = target{to.address, leader.Term}
+	}
+	if later.term > s.next.term {
+		s.next = later
+	}
+	if s.next.address != to.address {
+		s.asker.forget(to.address) // a late answer would say that it still leads
+	}
+	return nil
+}
+
+// receive passes on the leader's frames until the link ends.
+func (s *search) receive(conn link.UpConn, out *sender) {
+	for frames, err := conn.Recv(); err == nil; frames, err = conn.Recv() {
 		beat := out.received(frames)
 		s.cfg.Parts.Receive(frames)
 		if beat {
 			signal(out.beats)
 		}
 	}
-	s.cfg.Parts.LinkDown()
-	if ctx.Err() == nil {
-		s.cfg.Raft.LeaderLost(welcome.ServerId, to.address)
-	}
-	end()
-	up.Close()
-	both.Wait()
-	if forgotten && later.address == "" {
-		later = target{leader.Address, leader.Term}
-	}
-	if later.term > s.next.term {
-		s.next = later
-	}
-	return nil
 }
 
 // dial asks the agent at an address for a link.
@@ -101,9 +121,9 @@ func (s *search) dial(ctx context.Context, to target) (link.UpConn, *linkpb.Welc
 	s.links++
 	hello := &linkpb.Hello{
 		VersionMin: link.VersionMin, VersionMax: link.VersionMax, ClusterId: s.cfg.ClusterID(),
-		Agent: s.cfg.Name, Incarnation: s.cfg.Incarnation, Link: s.links, Server: s.cfg.Server(),
+		Agent: s.cfg.Name, Incarnation: s.cfg.Incarnation, Link: s.links, Server: s.cfg.Server(), Relayed: link.IsDetour(to.address),
 	}
-	timeout := max(s.dialTimeout, dialTimeout)
+	timeout := max(s.dialTimeout, dialTimeout, s.asker.pathTo(to.address).timeout)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	conn, welcome, err := s.cfg.Network.Dial(ctx, to.address, hello)
@@ -148,7 +168,7 @@ func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up], out 
 		if busy := p.leader.term == s.term && out.silence() < busySilenceMax; sessions.LeaderSilent() && !busy {
 			s.reportNoLeader(p)
 		}
-		if p.leader.term > s.term || p.leader.term == s.term && sessions.SilentThirds() >= 2+s.relinks {
+		if p.leader.term > s.term || (p.leader.term == s.term && s.relinkIsDue(p.leader, out)) {
 			if p.leader.term == s.term {
 				s.relinks = min(s.relinks+1, relinksMax)
 			}
@@ -159,4 +179,12 @@ func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up], out 
 		tries++
 		s.pause(ctx, s.retryDelay(tries))
 	}
+}
+
+// relinkIsDue reports whether to replace the silent link with another to the same leader. A move onto or
+// off a detour is due sooner, because the other path has just carried an answer.
+func (s *search) relinkIsDue(to target, out *sender) bool {
+	now := s.Leader().Path()
+	moves := to.address != now && (link.IsDetour(to.address) || link.IsDetour(now))
+	return s.cfg.Sessions.SilentThirds() >= 2+s.relinks || (moves && out.silence() >= time.Duration(1+s.relinks)*switchAfter)
 }

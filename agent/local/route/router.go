@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/link"
@@ -50,8 +52,10 @@ type Config struct {
 	Network link.Network
 	// Others is Network without its shortcut to this agent. It is nil if there is no shortcut.
 	Others link.Network
-	Gossip Gossip
-	Raft   Raft
+	// Detours is true if this agent takes detours, and offers them.
+	Detours bool
+	Gossip  Gossip
+	Raft    Raft
 	// Parts are the parts of the agent that use the link.
 	Parts    uplink.Parts
 	Sessions Sessions
@@ -76,6 +80,7 @@ type Agent struct {
 
 // Raft is this agent's own Raft server, which may not be running.
 type Raft interface {
+	Runs() bool
 	// Term returns what this agent answers when others ask who leads.
 	Term() *linkpb.TermAnswer
 	// OtherMembers returns the possible addresses of the other servers in the Raft configuration. It
@@ -98,13 +103,16 @@ type Sessions interface {
 // Router keeps one link to the leader. See the package comment.
 type Router struct {
 	cfg    Config
+	asker  *asker
 	probes chan struct{} // see Probe
 	ended  chan struct{} // closed when Run has returned
 	// addressTaken is true if another agent answers at this one's address. See IsOwn.
 	addressTaken atomic.Bool
+	newRelays    *rate.Limiter // see relayEvery
 
 	mu     sync.Mutex // guards the rest
 	leader Leader     // zero: there is no link
+	out    *sender    // of that link
 	// members has the ids of up to askedMax servers that have answered as Raft members. Polls ask
 	// them first. The set may be stale.
 	members map[string]bool
@@ -112,27 +120,45 @@ type Router struct {
 
 // New makes a Router. It starts nothing.
 func New(cfg Config) *Router {
-	return &Router{cfg: cfg, probes: make(chan struct{}), ended: make(chan struct{})}
+	r := &Router{cfg: cfg, probes: make(chan struct{}), ended: make(chan struct{})}
+	r.asker, r.newRelays = newAsker(r.askWhoLeads), rate.NewLimiter(rate.Every(relayEvery), 1)
+	return r
 }
 
 // Leader identifies the leader at the other end of the link. Term is its term when the link was made.
 type Leader struct {
 	ServerID, Address string
 	Term              uint64
+	// Relay is the address of the server through which the link goes, or "" if it is direct.
+	Relay string
+}
+
+// Path returns the address at which this agent can ask the leader: Address, or a link.Detour to it.
+func (l Leader) Path() string {
+	if l.Relay != "" {
+		return link.Detour(l.Address, l.Relay)
+	}
+	return l.Address
 }
 
 // Leader returns the leader that this agent is connected to, or the zero value. It is only a
 // hint: the leader may have been deposed since.
 func (r *Router) Leader() Leader {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.leader
+	leader, _ := r.link()
+	return leader
 }
 
-func (r *Router) setLeader(l Leader) {
+// link returns the two ends of the link, or zero values.
+func (r *Router) link() (Leader, *sender) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.leader = l
+	return r.leader, r.out
+}
+
+func (r *Router) setLink(l Leader, out *sender) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.leader, r.out = l, out
 }
 
 // Probe is a liveness check: it blocks until the router is idle, in a backoff or watching its link.
@@ -150,6 +176,7 @@ func (r *Router) Probe() error {
 // Run keeps a link to the leader until ctx ends. It may be called once.
 func (r *Router) Run(ctx context.Context) error {
 	defer close(r.ended)
+	defer r.asker.close()
 	s := search{Router: r}
 	for tries := 0; ctx.Err() == nil; tries++ {
 		to := s.next

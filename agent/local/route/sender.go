@@ -25,12 +25,13 @@ type sender struct {
 	beat     uint64 // the newest heartbeat's number, or 0 once it is answered
 	// since is when the silence began: the later of the oldest unanswered send and the last frame
 	// received.
-	since time.Time
+	since   time.Time
+	heardAt time.Time // see lastHeard
 }
 
 func newSender(up uplink.Sender) *sender {
 	s := &sender{
-		outbox: up, silent: time.NewTimer(suspectAfter), requests: make(map[uint64]struct{}),
+		outbox: up, heardAt: time.Now(), silent: time.NewTimer(suspectAfter), requests: make(map[uint64]struct{}),
 		beats: make(chan struct{}, 1), suspected: make(chan struct{}, 1),
 	}
 	s.silent.Stop()
@@ -77,7 +78,8 @@ func (s *sender) awaitsBeat() bool {
 func (s *sender) received(frames []*link.Down) (beat bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.since = time.Now()
+	s.heardAt = time.Now()
+	s.since = s.heardAt
 	for _, f := range frames {
 		delete(s.requests, f.GetProposed().GetId())
 		delete(s.requests, f.GetQuery().GetId())
@@ -102,6 +104,13 @@ func (s *sender) silence() time.Duration {
 		return 0
 	}
 	return time.Since(s.since)
+}
+
+// lastHeard returns when the last frame arrived, or when the link was made.
+func (s *sender) lastHeard() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.heardAt
 }
 
 func (s *sender) isEmpty() bool { return len(s.requests) == 0 && s.beat == 0 }

@@ -82,8 +82,8 @@ func TestASlowLeaderCausesFewQuestions(t *testing.T) {
 			s.noteMember(v)
 			net.answers[v] = voter("v0", 2, i == 0)
 		}
-		s.setLeader(Leader{ServerID: "v0", Address: "v0", Term: 2})
 		out := newSender(nowhere{})
+		s.setLink(Leader{ServerID: "v0", Address: "v0", Term: 2}, out)
 		out.Send(beat(1))
 		time.AfterFunc(time.Minute, func() {
 			net.mu.Lock()

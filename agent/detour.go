@@ -1,0 +1,41 @@
+package agent
+
+import (
+	"cmp"
+	"fmt"
+)
+
+// RelaysTo reports whether this agent relays other agents' connections to an address. That can only be
+// the address of its own link, where the leader has proved its key.
+func (a *Agent) RelaysTo(address string) bool {
+	offer := a.router.RelayOffer()
+	return offer != nil && offer.LeaderAddress == address
+}
+
+// detourOutlook returns the status line about this agent's detour, or nil if its link is direct.
+func (a *Agent) detourOutlook() []string {
+	leader := a.router.Leader()
+	if leader.Relay == "" {
+		return nil
+	}
+	relay := leader.Relay
+	for _, m := range a.cfg.Gossip.Members() {
+		if m.Address == leader.Relay && !m.Dead {
+			relay = m.Name
+		}
+	}
+	line := fmt.Sprintf("this agent reaches the leader %s by a detour through %s", cmp.Or(a.nameOf(leader.ServerID), leader.ServerID), relay)
+	if a.router.DirectPathFails() {
+		return []string{line + ", because it gets no answer at " + leader.Address + checkPeerPort}
+	}
+	return []string{line + ", until the direct path has worked for some seconds"}
+}
+
+// awaitsDirectLink returns a message while this agent is on a detour, and "" otherwise. It could not take
+// the vote of the next host that is stopped.
+func (a *Agent) awaitsDirectLink() string {
+	if a.router.Leader().Relay == "" {
+		return ""
+	}
+	return "waiting until this agent reaches the leader without a detour"
+}
