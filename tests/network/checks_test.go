@@ -62,7 +62,7 @@ func (h *host) isHealthy() {
 }
 
 // lock waits until this host grants a lock.
-func (h *host) lock(name string) (held *raftlock.Lock) {
+func (h *host) lock(name string, options ...raftlock.LockOption) (held *raftlock.Lock) {
 	h.lab.t.Helper()
 	h.until("a lock", func(ctx context.Context) error {
 		session, err := h.agent.Client.Session(ctx, raftlock.WithTTL(*ttl))
@@ -70,7 +70,7 @@ func (h *host) lock(name string) (held *raftlock.Lock) {
 			return err
 		}
 		h.lab.t.Cleanup(func() { _ = session.Close(ctx) }) // it also works with a context that has ended
-		held, err = session.Lock(ctx, name)
+		held, err = session.Lock(ctx, name, options...)
 		return err
 	})
 	return held
