@@ -31,8 +31,8 @@ func (a *Agent) detourOutlook() []string {
 	return []string{line + ", until the direct path has worked for some seconds"}
 }
 
-// awaitsDirectLink returns a message while this agent is on a detour, and "" otherwise. It could not take
-// the vote of the next host that is stopped.
+// awaitsDirectLink returns a message while this agent is on a detour, and "" otherwise. A ready agent must be
+// able to replace a voter, and Raft takes no detours.
 func (a *Agent) awaitsDirectLink() string {
 	if a.router.Leader().Relay == "" {
 		return ""

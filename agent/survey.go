@@ -104,6 +104,7 @@ func (a *Agent) blockedPorts(members *linkpb.MembersAnswer) (causes []string) {
 		newest := membership.Addresses(a.cfg.Gossip, m.ServerId, m.Address)[0]
 		switch name := a.nameOfMember(m); {
 		case m.Slow: // that explains why it misses answers
+		case m.ServerId == a.ServerID() && a.router.Leader().Relay != "": // so does detourOutlook
 		case m.Silent && m.ServerId == a.ServerID() && a.cfg.Addressing.Loopback != "":
 			causes = append(causes, a.cfg.Addressing.Loopback)
 		case m.Silent && isLoopback(newest) && !isLoopback(a.cfg.Address):

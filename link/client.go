@@ -58,7 +58,7 @@ func (c *Client) connect(path string) (*grpc.ClientConn, error) {
 	addr, relay := SplitDetour(path)
 	params := redial
 	if relay != "" {
-		params = noRedial
+		params = detourRedial
 	}
 	return grpc.NewClient("passthrough:///"+addr,
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return c.dial(ctx, path) }),

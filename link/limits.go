@@ -66,9 +66,9 @@ var redial = grpc.ConnectParams{
 	MinConnectTimeout: 2 * helloTimeout,
 }
 
-// noRedial replaces redial for a detour. gRPC would retry for as long as the pool keeps it, and each attempt
-// costs the relay a handshake. So only a new question retries a detour, at most every retryDetourEvery.
-var noRedial = grpc.ConnectParams{
+// detourRedial replaces redial for a detour. Each attempt costs the relay a handshake, so gRPC's own retries
+// wait until the pool has closed the connection. A new question retries sooner, after retryDetourEvery.
+var detourRedial = grpc.ConnectParams{
 	Backoff:           backoff.Config{BaseDelay: idleTimeout, Multiplier: 1, MaxDelay: idleTimeout},
 	MinConnectTimeout: redial.MinConnectTimeout,
 }

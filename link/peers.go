@@ -88,7 +88,7 @@ func (ps *peers) acquire(addr string) (*peer, error) {
 	return p, nil
 }
 
-// isDetourToRetry reports whether p is a detour that has failed, and may be dialled again. See noRedial.
+// isDetourToRetry reports whether p is a detour that has failed, and may be dialled again. See detourRedial.
 func (p *peer) isDetourToRetry() bool {
 	return IsDetour(p.addr) && p.conn.GetState() == connectivity.TransientFailure && time.Since(p.created) >= retryDetourEvery
 }

@@ -165,7 +165,7 @@ func (x *totals) print(t *testing.T) {
 
 // partitions counts the faults that separate hosts from each other.
 func (x *totals) partitions() (n int) {
-	for _, name := range []string{"partition", "partition into groups", "isolate leader", "one-way cut", "mute", "deaf", "heartbeats only", "transfer and step down"} {
+	for _, name := range []string{"partition", "partition into groups", "isolate leader", "one-way cut", "cut paths to the leader", "mute", "deaf", "heartbeats only", "transfer and step down"} {
 		n += x.faults[name]
 	}
 	return n

@@ -114,6 +114,23 @@ func TestStoryDetourBetweenRegions(t *testing.T) {
 	}
 }
 
+func TestStoryDetourOutlastsAFlappingPath(t *testing.T) {
+	story(t, func(c *Cluster) {
+		leader, _, _ := c.settledLeader()
+		c.keepsLock(c.Forwarders[0], time.Second, func() {
+			for range 6 {
+				c.cutPath(c.Forwarders[0], leader)
+				time.Sleep(9 * time.Second)
+				c.W.Net.Heal()
+				time.Sleep(4500 * time.Millisecond)
+			}
+		})
+		if n := c.Checks.Count("detours"); n > 2 {
+			c.Fatal("%d detours", n)
+		}
+	}, asShipped(3))
+}
+
 // A forwarder reaches only one of five voters, while the leadership moves between the others and to that one.
 func TestStoryDetourFollowsTheLeader(t *testing.T) {
 	needs.Slow(t)

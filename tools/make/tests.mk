@@ -28,7 +28,7 @@ race: host-race programs python-venv ## check: run the tests of packages with go
 
 # These have most of the goroutines. The simulator's other stories take a quarter of an hour under the race detector.
 RACE_SOON    := consensus sdk/go agent/cluster/leader link agent/local/session consensus/hraft agent/daemon uds gossip agent/local/route
-RACE_STORIES := TestSeed|TestStory(DisksAreFull|DrainedLeaderIsReplaced|ForgottenConnections|MinimumTimeChangesWhileLinksBreak|SlowLeaderWhoseTransferFails|TransferLeader|VotersMove)
+RACE_STORIES := TestSeed|TestStory(DetourOutlastsAFlappingPath|DisksAreFull|DrainedLeaderIsReplaced|ForgottenConnections|MinimumTimeChangesWhileLinksBreak|SlowLeaderWhoseTransferFails|TransferLeader|VotersMove)
 
 .PHONY: race-soon
 race-soon: host-race programs python-venv ## check: make race for ten packages, and a few of the simulator's stories

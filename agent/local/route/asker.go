@@ -39,6 +39,7 @@ type asker struct {
 // path is what the latest questions to one address have shown.
 type path struct {
 	timeout time.Duration // of the next question
+	trip    time.Duration // how long the last answer took
 	askedAt time.Time
 	// unansweredSince is when the first question after the last answer was sent, or zero.
 	unansweredSince time.Time
@@ -123,7 +124,7 @@ func (a *asker) record(p *path, r reply, err error) {
 		}
 		return
 	}
-	p.timeout, p.unansweredSince = next, time.Time{}
+	p.timeout, p.trip, p.unansweredSince = next, took, time.Time{}
 	select {
 	case <-p.late: // it is out of date
 	default:

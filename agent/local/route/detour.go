@@ -25,9 +25,12 @@ const (
 	// switchAfter is how long a link must be silent before it moves to another path that works.
 	switchAfter = time.Second
 	// On a detour, the direct path is tried every directEvery. The link returns to it after directAnswers
-	// answers in a row, each within that time. So a path that flaps or crawls does not replace one that works.
-	directEvery   = time.Second
-	directAnswers = 3
+	// answers in a row, each within that time. If the path then fails again within flapsWithin, the number
+	// doubles, up to directAnswersMax.
+	directEvery      = time.Second
+	directAnswers    = 3
+	directAnswersMax = 24
+	flapsWithin      = 30 * time.Second
 )
 
 // RelayOffer returns this agent's offer to relay connections to the leader. It is nil unless this is a
@@ -40,13 +43,15 @@ func (r *Router) RelayOffer() *linkpb.RelayOffer {
 	return &linkpb.RelayOffer{LeaderAddress: leader.Address, Term: leader.Term, HeardAgoNanos: uint64(time.Since(out.lastHeard()))}
 }
 
-// detourToTry returns the detour that a server has offered, or "" if it is not needed or not its turn.
+// detourToTry returns the detour that a server has offered, or "" if it is not needed. A detour that is new
+// also has to wait for its turn (relayEvery), and uses that up.
 func (r *Router) detourToTry(relay string, from reply) string {
 	offer := from.GetTerm().GetRelay()
-	missedSince := r.asker.pathTo(offer.LeaderAddress).unansweredSince
-	if !r.cfg.Detours || missedSince.IsZero() || !r.headStartIsOver(time.Since(missedSince)) {
+	askedSince := r.asker.pathTo(offer.LeaderAddress).unansweredSince
+	if !r.cfg.Detours || askedSince.IsZero() || !r.headStartIsOver(time.Since(askedSince)) {
 		return ""
 	}
+	missedSince := askedSince
 	if leader, out := r.link(); out != nil && leader.Address == offer.LeaderAddress {
 		missedSince = time.Now().Add(-out.silence())
 	}
@@ -62,26 +67,32 @@ func (r *Router) detourToTry(relay string, from reply) string {
 	return detour
 }
 
+// headStartIsOver compares twice, so that an ordinary poll does not copy the list of all agents.
 func (r *Router) headStartIsOver(waited time.Duration) bool {
 	return waited >= headStart && waited >= min(headStart+time.Duration(len(r.cfg.Gossip.Agents()))*headStartPerAgent, headStartMax)
 }
 
 // awaitDirectPath returns true as soon as the leader answers reliably without a detour, and false when ctx ends.
-func (r *Router) awaitDirectPath(ctx context.Context, leader Leader) bool {
-	for answers := 0; answers < directAnswers; {
+func (s *search) awaitDirectPath(ctx context.Context, leader Leader) bool {
+	needed := directAnswers
+	if time.Since(s.returnedAt) < flapsWithin {
+		needed = min(2*s.answersNeeded, directAnswersMax)
+	}
+	for answers := 0; answers < needed; {
 		if sleep(ctx, directEvery); ctx.Err() != nil {
 			return false
 		}
 		answers++
-		if a := r.asker.await(ctx, leader.Address, directEvery); a.GetServerId() != leader.ServerID || a.arrived.Sub(a.sent) > directEvery {
+		if a := s.asker.await(ctx, leader.Address, directEvery); a.GetServerId() != leader.ServerID || a.arrived.Sub(a.sent) > directEvery {
 			answers = 0
 		}
 	}
+	s.returnedAt, s.answersNeeded = time.Now(), needed
 	return true
 }
 
-// DirectPathFails reports whether the leader has left the latest direct question unanswered for long.
+// DirectPathFails reports whether the leader has left the latest direct question unanswered for directEvery.
 func (r *Router) DirectPathFails() bool {
 	since := r.asker.pathTo(r.Leader().Address).unansweredSince
-	return !since.IsZero() && time.Since(since) >= headStart
+	return !since.IsZero() && time.Since(since) >= directEvery
 }

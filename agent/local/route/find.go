@@ -63,6 +63,9 @@ type search struct {
 	relinks int
 	// forgottenAt is when awaitForgotten last replaced a link.
 	forgottenAt time.Time
+	// returnedAt is when awaitDirectPath last ended a detour, and answersNeeded how many it waited for.
+	returnedAt    time.Time
+	answersNeeded int
 	// voters is the number of voters, as last reported; 0 means that no agent has
 	// reported it yet. silent counts the polls in a row in which no majority of the
 	// voters answered.
@@ -164,7 +167,7 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 			continue
 		}
 		answered[x.ServerId] = true
-		if r.IsOwn(x.at) {
+		if r.IsOwn(x.at) { // askWhoLeads has noted the others
 			r.noteMember(x.ServerId)
 		}
 		if !term.Standby {

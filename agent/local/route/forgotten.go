@@ -68,7 +68,7 @@ func (s *search) answersOnlyElsewhere(ctx context.Context, conn link.UpConn, out
 	}
 	for tries, wait := 0, pingAfter; silentFor(wait); tries++ {
 		var a *linkpb.Answer
-		if tries == 0 && s.asker.pathTo(leader.Path()).timeout <= askTimeout {
+		if tries == 0 && s.asker.pathTo(leader.Path()).trip < promptAnswer {
 			asking, cancel := context.WithTimeout(unanswered, promptAnswer)
 			a, _ = s.askWhoLeads(asking, leader.Path())
 			cancel()

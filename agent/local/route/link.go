@@ -15,7 +15,7 @@ const (
 	// dialTimeout limits one attempt to connect to the leader. It doubles after each timeout, up to
 	// dialTimeoutMax. Otherwise a busy leader would spend its time on handshakes that agents abandon.
 	// A new connection takes four round trips, which can be 1.2 s. On a slower path, the link takes over
-	// the connection of a question, and gets as much time as that.
+	// the connection of a question, and gets twice the time of its answer.
 	dialTimeout    = 1500 * time.Millisecond
 	dialTimeoutMax = 4 * time.Second
 	// relinksMax caps the backoff of reconnects to a leader that answers no heartbeats. The
@@ -123,7 +123,7 @@ func (s *search) dial(ctx context.Context, to target) (link.UpConn, *linkpb.Welc
 		VersionMin: link.VersionMin, VersionMax: link.VersionMax, ClusterId: s.cfg.ClusterID(),
 		Agent: s.cfg.Name, Incarnation: s.cfg.Incarnation, Link: s.links, Server: s.cfg.Server(), Relayed: link.IsDetour(to.address),
 	}
-	timeout := max(s.dialTimeout, dialTimeout, s.asker.pathTo(to.address).timeout)
+	timeout := max(s.dialTimeout, dialTimeout, min(2*s.asker.pathTo(to.address).trip, dialTimeoutMax))
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	conn, welcome, err := s.cfg.Network.Dial(ctx, to.address, hello)

@@ -148,7 +148,7 @@ func (r *Router) Leader() Leader {
 	return leader
 }
 
-// link returns the two ends of the link, or zero values.
+// link returns the link's leader and sender, or zero values if there is no link.
 func (r *Router) link() (Leader, *sender) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
