@@ -24,7 +24,7 @@ def test_the_oldest_that_is_claimed_is_what_is_tested():
     pinned = (HERE / "requirements/oldest.txt").read_text().splitlines()
     claimed = lower_bounds()
     names = {name for name, _, _ in claimed}
-    assert names == {"hatchling", "protobuf", "googleapis-common-protos", "h2", "opentelemetry-api"}
+    assert names == {"hatchling", "protobuf", "googleapis-common-protos", "hpack", "opentelemetry-api"}
     for name, version, marker in claimed:
         want = version if version.count(".") == 2 else version + ".0"
         assert f"{name}=={want}{marker}" in pinned

@@ -51,13 +51,13 @@ Isolated subinterpreters do not work, because they allow no daemon threads.
 
 Logging: a handler that blocks delays no renewal and no deadline, because a separate thread writes
 the lines of the client's threads. Up to 20,000 lines can wait for it, and close() and the process's
-exit give it a second. At the level DEBUG, silence the HTTP/2 library with
+exit give it a second. At the level DEBUG, silence the library for HTTP/2's headers with
 logging.getLogger("hpack").setLevel(logging.INFO).
 
 Fork: in a forked child the parent's handles do nothing. They are not valid, and
 releasing them, leaving their block or garbage-collecting them has no effect. The
 client itself works in the child, where it gets sessions and locks of its own. So does a
-pickled client. A handle cannot be pickled. The client uses h2 and not grpcio, whose C threads
+pickled client. A handle cannot be pickled. The client does not use grpcio, whose C threads
 break under fork and gevent. Other libraries in the process may use grpcio.
 
 Signals: a signal handler should raise an exception or set a flag. If it interrupts a
@@ -106,7 +106,7 @@ marked * are also builtin TimeoutErrors.
 # Modules whose names begin with _ are private. sdk/DUTIES.md says what any SDK must do.
 #
 #   _core                                all lease logic, without I/O
-#   _session, _rpc                       a session's mutex, threads and gRPC stream
+#   _session, _rpc, _http2               a session's mutex, threads and gRPC stream
 #   _calls, _watch                       calls without a session
 #   _client, _lock, _several, _election  the public classes
 #   _aio, _aio_lock                      the same for asyncio

@@ -1,6 +1,6 @@
 """One gRPC call on a connection of its own, without threads.
 
-This uses h2, an HTTP/2 library in pure Python, and not grpcio. grpcio has threads and
+This uses raftlock._http2, which is pure Python, and not grpcio. grpcio has threads and
 locks of its own in C. They do not survive a fork, and gevent, eventlet and uWSGI do not
 know about them. This module needs only a socket and a selector, which gevent, eventlet
 and uWSGI replace or support.
@@ -15,12 +15,8 @@ import urllib.parse
 from collections.abc import Iterable
 from typing import Any
 
-from h2.config import H2Configuration
-from h2.connection import H2Connection
-from h2.events import DataReceived, ResponseReceived, StreamEnded, StreamReset, TrailersReceived
-from h2.exceptions import H2Error
-
 from raftlock._abort import Abort
+from raftlock._http2 import ProtocolError, Stream, StreamReset
 from raftlock._socket import SEND_FLAGS, connect, disconnect, send_with_pidfd
 
 SERVICE = "/raftlock.v1.RaftLock/"
@@ -31,15 +27,6 @@ READ_BYTES = 64 << 10
 # The gRPC status codes that this package distinguishes.
 OK, UNKNOWN, DEADLINE_EXCEEDED, UNIMPLEMENTED, UNAVAILABLE = 0, 2, 4, 12, 14
 
-_STREAM = 1  # the id of the only HTTP/2 stream on the connection
-# An HTTP/2 frame begins with a header of 9 bytes. Its first three bytes are the length of
-# the rest of the frame, and the next byte is the frame's type.
-_HEADER_BYTES = 9
-_FRAME_BYTES_MAX = _HEADER_BYTES + (16 << 10)  # h2 does not allow the agent to send longer ones
-_GOAWAY = 7
-# Received data is reported to h2 in portions of this size. h2 reopens its window of 64 KiB when half of it is
-# reported, so the agent is never left without room.
-_ACKNOWLEDGE_BYTES = 4 << 10
 _PREFIX = struct.Struct(">BI")  # before each message: 1 if it is compressed, then its length
 
 
@@ -64,8 +51,6 @@ class Rpc:
         Raises PermissionError if this user may not open the socket, and RpcError for all
         other errors. They are separate because retrying does not fix a PermissionError.
         """
-        self._http = H2Connection(H2Configuration(client_side=True, header_encoding=None))
-        self._http.initiate_connection()
         headers = [
             (":method", "POST"),
             (":scheme", "http"),
@@ -75,14 +60,8 @@ class Rpc:
             ("content-type", "application/grpc"),
             *metadata,
         ]
-        self._http.send_headers(_STREAM, headers)
-        self._requests = bytearray()  # requests that are not passed to HTTP/2 yet
-        self._last = False  # whether the last request of the call was sent
+        self._http = Stream(headers)
         self._unsent = b""  # bytes that are not written to the socket yet
-        self._received = b""  # the received part of an incomplete frame
-        self._answers = bytearray()  # received answers; the last may be incomplete
-        self._unacknowledged = 0  # see _ACKNOWLEDGE_BYTES
-        self._headers: dict[bytes, bytes] = {}  # the headers and trailers of the response
         self._end: RpcError | None = None
         try:
             self._socket = connect(path)
@@ -121,20 +100,20 @@ class Rpc:
         last: this is the last request of the call.
         """
         self.queue(request)
-        self._last = last
+        self._http.request_ended = last
         self._send()
 
     def queue(self, request: Any) -> None:
         """Add a request to what the next send or exchange writes."""
         text = request.SerializeToString()
-        self._requests += _PREFIX.pack(0, len(text)) + text
+        self._http.request_body += _PREFIX.pack(0, len(text)) + text
 
     def exchange(self) -> None:
         """Write, and read what has arrived, without waiting and with as few system calls as possible."""
         self._send()
         if self._end is None:
             self._receive()
-        if self._requests:  # the read may have made room for them
+        if self._http.request_body:  # the read may have made room for it
             self._send()
 
     def fileno(self) -> int:
@@ -143,7 +122,7 @@ class Rpc:
 
     def idle(self) -> bool:
         """Whether all requests have been written to the socket."""
-        return not self._requests and not self._unsent
+        return not self._http.request_body and not self._unsent
 
     def answers(self) -> list[bytes]:
         """Return the answers that wait has received since the last time.
@@ -171,21 +150,19 @@ class Rpc:
     def _send(self) -> None:
         if self._end is not None:
             return
-        while self._requests:
-            room = min(self._http.local_flow_control_window(_STREAM), self._http.max_outbound_frame_size)
-            if room <= 0:
-                break  # wait for a flow-control window update
-            part = bytes(self._requests[:room])
-            del self._requests[:room]
-            self._http.send_data(_STREAM, part, end_stream=self._last and not self._requests)
-        self._unsent += self._http.data_to_send()
         if self._unsent:
-            # Ignore send errors. A full socket is retried later, and _receive reports a broken socket after
-            # it has read the remaining data.
-            try:
-                self._unsent = self._unsent[self._socket.send(self._unsent, SEND_FLAGS) :]
-            except OSError:
-                pass
+            self._write(self._unsent)
+        # While the socket is full, further frames stay in the Stream, which limits them.
+        if not self._unsent and (data := self._http.data_to_send()):
+            self._write(data)
+
+    def _write(self, data: bytes) -> None:
+        try:
+            self._unsent = data[self._socket.send(data, SEND_FLAGS) :]
+        except OSError:
+            # A full socket is retried later, and _receive reports a broken socket after it has read the
+            # remaining data.
+            self._unsent = data
 
     def _receive(self) -> None:
         try:
@@ -198,70 +175,48 @@ class Rpc:
         if not text:
             self._end = RpcError(UNAVAILABLE, "the agent closed the connection")
             return
-        self._received += text
         try:
-            while len(self._received) >= _HEADER_BYTES:
-                size = _HEADER_BYTES + int.from_bytes(self._received[:3], "big")
-                if len(self._received) < size <= _FRAME_BYTES_MAX:
-                    break
-                frame, self._received = self._received[:size], self._received[size:]
-                # Drop GOAWAY frames: a stopping agent still answers this call, but h2 would reject the answer
-                # after a GOAWAY. This connection starts no other calls.
-                if frame[3] != _GOAWAY:
-                    for event in self._http.receive_data(frame):
-                        self._handle(event)
-        except (H2Error, ValueError) as err:
+            self._http.receive(text)
+        except ProtocolError as err:
             self._end = RpcError(UNAVAILABLE, f"the server on this socket sent invalid HTTP/2: {err}")
-
-    def _handle(self, event: object) -> None:
-        if isinstance(event, DataReceived):
-            self._answers += event.data
-            self._unacknowledged += event.flow_controlled_length
-            if self._unacknowledged >= _ACKNOWLEDGE_BYTES:
-                self._http.acknowledge_received_data(self._unacknowledged, _STREAM)
-                self._unacknowledged = 0
-        elif isinstance(event, ResponseReceived | TrailersReceived):
-            self._headers.update(event.headers)
-        elif self._end is None:
-            if isinstance(event, StreamEnded):
-                self._end = self._outcome()
-            elif isinstance(event, StreamReset):
-                self._end = RpcError(
-                    UNAVAILABLE, f"the agent reset the stream (HTTP/2 error {event.error_code})"
-                )
+        except StreamReset as reset:
+            self._end = RpcError(UNAVAILABLE, f"the agent reset the stream (HTTP/2 error {reset.code})")
+        if self._http.response_ended:
+            self._end = self._outcome()
 
     def _outcome(self) -> RpcError:
         """Make the RpcError that says how the call ended."""
-        if b"grpc-status" not in self._headers:
-            http = self._headers.get(b":status", b"?").decode(errors="replace")
+        headers = self._http.response_headers
+        if b"grpc-status" not in headers:
+            http = headers.get(b":status", b"?").decode(errors="replace")
             return RpcError(
                 UNAVAILABLE,
                 f"the server on this socket is not a RaftLock agent (HTTP status {http}, no gRPC status)",
             )
         try:
-            status = int(self._headers[b"grpc-status"])
+            status = int(headers[b"grpc-status"])
         except ValueError:
             status = UNKNOWN
-        text = urllib.parse.unquote(self._headers.get(b"grpc-message", b"").decode(errors="replace"))
-        details = self._headers.get(b"grpc-status-details-bin", b"").decode(errors="replace")
+        text = urllib.parse.unquote(headers.get(b"grpc-message", b"").decode(errors="replace"))
+        details = headers.get(b"grpc-status-details-bin", b"").decode(errors="replace")
         return RpcError(status, text or ("the agent ended the call" if status == OK else ""), details)
 
     def _complete_answers(self) -> list[bytes]:
-        answers = []
-        while len(self._answers) >= _PREFIX.size:
-            compressed, size = _PREFIX.unpack_from(self._answers)
+        answers, body = [], self._http.response_body
+        while len(body) >= _PREFIX.size:
+            compressed, size = _PREFIX.unpack_from(body)
             if compressed or size > MESSAGE_BYTES_MAX:
-                self._answers.clear()
+                body.clear()
                 problem = "is compressed" if compressed else f"has {size} bytes"
                 self._end = RpcError(
                     UNAVAILABLE,
                     f"a response {problem}; expected at most {MESSAGE_BYTES_MAX} bytes, uncompressed",
                 )
                 break
-            if len(self._answers) < _PREFIX.size + size:
+            if len(body) < _PREFIX.size + size:
                 break
-            answers.append(bytes(self._answers[_PREFIX.size : _PREFIX.size + size]))
-            del self._answers[: _PREFIX.size + size]
+            answers.append(bytes(body[_PREFIX.size : _PREFIX.size + size]))
+            del body[: _PREFIX.size + size]
         return answers
 
 
@@ -281,7 +236,7 @@ def call_once(
         answers: list[bytes] = []
         while True:
             try:
-                answers += rpc.answers()
+                answers = (answers + rpc.answers())[:1]  # a faulty server could send any number
             except RpcError as over:
                 if over.status == OK and answers:
                     return answers[0]

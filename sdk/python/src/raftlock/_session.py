@@ -70,7 +70,7 @@ def can_wait(sessions: Iterable[Session]) -> bool:
     return all(session.can_lock() for session in (*sessions, *running_sessions()))
 
 
-# h2 logs each header of a new stream through hpack, and a finalizer's calls can log too.
+# hpack logs each header of a new stream, and a finalizer's calls can log too.
 for _logger in "hpack.hpack", "hpack.table", "raftlock":
     divert_log(_logger, on_session_thread)
 
