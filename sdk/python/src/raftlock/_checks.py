@@ -6,6 +6,7 @@ A wrong type is a TypeError, and a wrong value an InvalidError. Both name the pa
 from __future__ import annotations
 
 import operator
+import re
 from datetime import timedelta
 
 from raftlock._clock import SECOND, to_seconds
@@ -14,6 +15,7 @@ from raftlock._errors import InvalidError
 
 NAME_BYTES_MAX = 512
 METADATA_BYTES_MAX = 4 << 10
+_CONTROL_CHARACTER = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 
 
 def check_text(parameter: str, text: str) -> int:
@@ -56,7 +58,7 @@ def check_name(name: str, parameter: str = "name") -> None:
     size = check_text(parameter, name)
     if not 1 <= size <= NAME_BYTES_MAX:
         raise InvalidError(f"{parameter} must have 1 to {NAME_BYTES_MAX} bytes, got {size}: {name!r:.80}")
-    if any(ord(c) < 32 or 127 <= ord(c) < 160 for c in name):
+    if _CONTROL_CHARACTER.search(name):
         raise InvalidError(f"{parameter} must not have control characters, got {name!r:.80}")
 
 

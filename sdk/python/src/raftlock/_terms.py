@@ -26,6 +26,9 @@ class Terms:
     at_most: int = 0  # hold_at_most in nanoseconds, which only the client enforces; 0: none
 
 
+_ORDINARY = Terms()
+
+
 def make_terms(
     shared: bool,
     permits: int | None,
@@ -47,7 +50,7 @@ def make_terms(
     warn_if_tiny("hold_at_least", least)
     warn_if_tiny("hold_at_most", at_most / SECOND)
     if not shared and permits is None and not least:
-        return Terms(None, at_most)
+        return Terms(None, at_most) if at_most else _ORDINARY
     mode = pb.MODE_SHARED if shared else pb.MODE_EXCLUSIVE if permits is None else pb.MODE_PERMIT
     message = pb.Terms(mode=mode, permits=permits or 0, least_nanos=round(least * SECOND))
     return Terms(message, at_most)

@@ -24,11 +24,13 @@ def time_limit(timeout: float | timedelta | None) -> float | None:
     if timeout is None:
         return None
     limit = to_seconds("timeout", timeout)
+    if 0 <= limit <= threading.TIMEOUT_MAX:
+        return limit
     if limit == -1 and not isinstance(timeout, timedelta):
         return None
     if limit != limit:
         raise InvalidError("timeout must be a number of seconds, got NaN")
-    return None if limit > threading.TIMEOUT_MAX else max(limit, 0.0)
+    return 0.0 if limit < 0 else None
 
 
 def is_timeout(timeout: float | timedelta | None) -> bool:

@@ -26,6 +26,9 @@ class Acks:
         """Acknowledge seq. This is idempotent."""
         if seq <= self.mark:
             return
+        if seq == self.mark + 1 and not self.above:  # the usual case: answers arrive in order
+            self.mark = seq
+            return
         at = bisect.bisect_left(self.above, seq)
         if at < len(self.above) and self.above[at] == seq:
             return

@@ -49,12 +49,23 @@ def _acquire_message(
     trace: pb.Trace | None,
     seq: int,
 ) -> pb.SessionRequest:
-    acquire = pb.Acquire(seq=seq, lock=name, priority=priority, metadata=metadata or None)
+    # These messages are filled in place, because a constructor would copy each part that it is given.
+    message = pb.SessionRequest(trace=trace)
+    acquire = message.acquire if terms is None else message.take.acquire
+    acquire.seq, acquire.lock, acquire.priority = seq, name, priority
     setattr(acquire, "try", try_)  # "try" is a keyword, so acquire.try is not possible
-    if terms is None:
-        return pb.SessionRequest(acquire=acquire, trace=trace)
-    acquire.terms.CopyFrom(terms)
-    return pb.SessionRequest(take=pb.Take(acquire=acquire), trace=trace)
+    if metadata:
+        acquire.metadata.update(metadata)
+    if terms is not None:
+        acquire.terms.CopyFrom(terms)
+    return message
+
+
+def _release_message(hold: Hold, trace: pb.Trace | None, seq: int) -> pb.SessionRequest:
+    message = pb.SessionRequest(trace=trace)
+    release = message.release
+    release.seq, release.hold, release.token = seq, hold.seq, hold.token
+    return message
 
 
 def _why_not_held(hold: Hold) -> BaseException:
@@ -290,12 +301,7 @@ class Locking:
         if hold.on_end is not None:
             hold.on_end()
         if hold.release is None:
-            self._requests.add(
-                lambda seq: pb.SessionRequest(
-                    release=pb.Release(seq=seq, hold=hold.seq, token=hold.token), trace=trace
-                ),
-                hold,
-            )
+            self._requests.add(functools.partial(_release_message, hold, trace), hold)
         return hold.release
 
     # Answers.
