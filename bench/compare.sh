@@ -23,6 +23,6 @@ table 'Shared sessions' -measure acquire,reads -clients 64 -share 16 -at voter -
 table 'A short job' -measure run -duration 2s
 table 'Across regions' -measure acquire,reads,run -rtt 30ms -clients 16 -duration 2s
 table 'A killed holder or leader' -beside none -measure leader,holder -duration 1s
-table 'Failover at 2 ms' -measure outage -voters 3 -encrypt -rtt 2ms -duration 2s
-table 'Failover at 150 ms' -measure outage -voters 3 -encrypt -rtt 150ms -duration 3s
+table 'Failover at 2 ms' -measure outage -voters 3 -encrypt -rtt 2ms -duration 2s -rounds 15
+table 'Failover at 150 ms' -measure outage -voters 3 -encrypt -rtt 150ms -duration 3s -rounds 15
 table 'Overload' -overload docs/overload.svg -voters 3 -duration 4s

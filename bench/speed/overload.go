@@ -37,8 +37,8 @@ type curve struct {
 }
 
 type point struct {
-	// goodput is the rate of the locks that were granted in time, as a share of the capacity.
-	goodput float64
+	// rate is how many locks per second were granted in time, and goodput is that as a share of the capacity.
+	rate, goodput float64
 	load.Overload
 }
 
@@ -98,7 +98,7 @@ func (c *curve) measure(ctx context.Context, duration time.Duration, out io.Writ
 			err = c.cluster.waitReady(ctx)
 		} else if err == nil {
 			rate := float64(s.Ops) / s.Elapsed.Seconds()
-			c.points[i] = append(c.points[i], point{rate / capacity, s.Overload})
+			c.points[i] = append(c.points[i], point{rate: rate, goodput: rate / capacity, Overload: s.Overload})
 			_, _ = fmt.Fprintf(out, " %.0f/s", rate)
 		}
 		if err != nil {
@@ -144,17 +144,18 @@ func throttle(ctx context.Context, p *os.Process) {
 }
 
 func overloadRows(curves []*curve) [][]string {
-	rows := [][]string{{"callers", "capacity per second", "offered", "rounds with one leader", "goodput", "quiet host's slowest acquire, s", "recovery, s", "locks lost"}}
+	rows := [][]string{{"callers", "capacity per second", "offered", "rounds with one leader", "goodput", "locks per second", "quiet host's slowest acquire, s", "recovery, s", "locks lost"}}
 	for _, c := range curves {
 		for i, factor := range factors {
-			var quiet, recovery, lost []float64
+			var rates, quiet, recovery, lost []float64
 			for _, s := range c.points[i] {
+				rates = append(rates, s.rate)
 				quiet, recovery, lost = append(quiet, s.Quiet.Seconds()), append(recovery, s.Recovery.Seconds()), append(lost, float64(s.Lost))
 			}
 			whole, hundredths := figure{}, figure{digits: 2}
 			rows = append(rows, []string{
 				c.name, whole.summary(c.capacities), fmt.Sprintf("%g x", factor), fmt.Sprint(len(lost)), hundredths.summary(c.goodputs(i)),
-				hundredths.summary(quiet), hundredths.summary(recovery), whole.summary(lost),
+				whole.summary(rates), hundredths.summary(quiet), hundredths.summary(recovery), whole.summary(lost),
 			})
 		}
 	}

@@ -72,7 +72,7 @@ func TestOverloadIsPlotted(t *testing.T) {
 	for _, name := range []string{"a & b", "c"} {
 		c := &curve{name: name, capacities: []float64{100}}
 		for range factors {
-			c.points = append(c.points, []point{{goodput: 0.5}})
+			c.points = append(c.points, []point{{rate: 50, goodput: 0.5}})
 		}
 		c.points[1] = nil // the leader changed
 		curves = append(curves, c)
@@ -85,7 +85,7 @@ func TestOverloadIsPlotted(t *testing.T) {
 	if err := xml.Unmarshal(plot(curves), &drawn); err != nil || len(drawn.Lines) != 2 || !strings.HasSuffix(drawn.Lines[0].Points, " 490,145") {
 		t.Errorf("half of the capacity is drawn as %+v: %v", drawn, err)
 	}
-	if row := overloadRows(curves)[1]; row[4] != "0.50" {
+	if row := overloadRows(curves)[1]; row[4] != "0.50" || row[5] != "50" {
 		t.Errorf("the first row is %v", row)
 	}
 }
