@@ -133,7 +133,7 @@ func New(cfg Config) (*Agent, error) {
 		Sessions: a.Sessions(), InUse: a.InUse, Log: cfg.Log,
 	})
 	a.stale = query.NewStale(query.StaleConfig{
-		Name: cfg.Name, ClusterID: a.ClusterID, Replica: a.raft.Replica, Places: a.router.Voters, Network: cfg.Network,
+		Name: cfg.Name, ClusterID: a.ClusterID, Replica: a.raft.Replica, Places: a.replicas, Network: cfg.Network,
 	})
 	a.logins = a.newLoginServer()
 	return a, nil

@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"fmt"
+	"slices"
 )
 
 // RelaysTo reports whether this agent relays other agents' connections to an address. That can only be
@@ -38,4 +39,14 @@ func (a *Agent) awaitsDirectLink() string {
 		return ""
 	}
 	return "waiting until this agent reaches the leader without a detour"
+}
+
+// replicas returns where to look for a replica. On a detour the relay comes first, because the others may
+// each cost a timeout.
+func (a *Agent) replicas() []string {
+	addresses := a.router.Voters()
+	if i := slices.Index(addresses, a.router.Leader().Relay); i > 0 {
+		addresses[0], addresses[i] = addresses[i], addresses[0]
+	}
+	return addresses
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlock/raftlock/api/health"
 	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
@@ -142,6 +143,11 @@ func TestStoryDetourFollowsTheLeader(t *testing.T) {
 				c.cutPath(m, v)
 			}
 		})
+		began := c.W.Now()
+		c.must("backup", m.Agent().SendSnapshot(context.Background(), 0, func(*linkpb.SnapshotPart) error { return nil }))
+		if took := c.W.Now() - began; took > time.Second {
+			c.Fatal("a backup took %v", took)
+		}
 		for _, next := range []*Member{others[0], reached, others[1]} {
 			c.keepsLock(m, detourPause, func() {
 				_, err := c.transferLeader(m, next.name)
