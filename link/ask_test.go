@@ -315,8 +315,38 @@ func TestRetiredPeerIsClosedByTheLast(t *testing.T) {
 			t.Error("it is not retired")
 		}
 		all.Wait()
+		time.Sleep(pingTimeout) // restoreIfAlive asks too
 		if _, retired := c.peers.kept(); retired != 0 {
 			t.Error("it is still there")
+		}
+	})
+}
+
+// A queue fills, so that one answer is late, and a new connection takes much longer still.
+func TestLateConnectionIsUsedAgain(t *testing.T) {
+	bubble(t, func(t *testing.T, n *testNet, _ *Client) {
+		const trip = time.Second
+		defer n.serving(t, "a", &handler{answer: func(context.Context, *linkpb.Question) (*linkpb.Answer, error) {
+			time.Sleep(trip)
+			return &linkpb.Answer{}, nil
+		}})()
+		c := NewClient(func(ctx context.Context, addr string) (net.Conn, error) {
+			wait(ctx, 3*trip)
+			return n.dial(ctx, addr)
+		})
+		defer c.Close()
+		for i, step := range []struct {
+			timeout  time.Duration
+			answered bool
+		}{{time.Minute, true}, {trip / 2, false}, {trip * 3 / 2, false}, {trip * 3 / 2, true}, {trip / 2, false}, {trip * 3 / 2, true}} {
+			ctx, cancel := context.WithTimeout(t.Context(), step.timeout)
+			if _, err := c.Ask(ctx, "a", question()); (err == nil) != step.answered {
+				t.Errorf("question %d: %v", i, err)
+			}
+			cancel()
+		}
+		if known, retired := c.peers.kept(); known != 1 || retired != 0 {
+			t.Errorf("the pool has %d connections, and %d retired ones", known, retired)
 		}
 	})
 }

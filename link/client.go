@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"sync"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -38,7 +37,7 @@ type Client struct {
 	mu     sync.Mutex
 	closed bool
 	links  map[*upConn]struct{}
-	// calls counts the Dials, Asks and Snapshots that are under way. It is raised only while mu is
+	// calls counts the Dials, Asks and Snapshots that are under way. It is raised from zero only while mu is
 	// held and closed is false.
 	calls sync.WaitGroup
 }
@@ -102,14 +101,37 @@ func (c *Client) Ask(ctx context.Context, addr string, q *linkpb.Question) (*lin
 	before, established := p.answers.Load(), p.conn.GetState() == connectivity.Ready
 	a, err := linkpb.NewPeerClient(p.conn).Ask(ctx, q)
 	if err == nil {
-		p.answers.Add(1)
-		p.answeredAt.Store(int64(time.Since(p.created)))
+		p.answered()
 	}
-	c.peers.release(p, established && status.Code(err) == codes.DeadlineExceeded && p.answers.Load() == before)
+	// A connection that was still being set up is kept, or it would never complete on a slow network.
+	silent := established && status.Code(err) == codes.DeadlineExceeded && p.answers.Load() == before
+	if silent && c.peers.retire(p) {
+		c.calls.Go(func() { c.restoreIfAlive(p, q.From) })
+	} else {
+		c.peers.release(p)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("ask %s: %w", addr, c.translateError(err))
 	}
 	return a, nil
+}
+
+// restoreIfAlive pings a retired connection, and then releases it. On a full or lossy link it is only late, and
+// answers long before its successor has finished three handshakes.
+func (c *Client) restoreIfAlive(p *peer, from string) {
+	defer c.peers.release(p)
+	ctx, cancel := context.WithTimeout(c.life, pingTimeout)
+	defer cancel()
+	if ping(ctx, p.conn, from) == nil {
+		p.answered()
+		c.peers.restore(p)
+	}
+}
+
+// ping asks for the term, which agents of every version answer at once.
+func ping(ctx context.Context, conn *grpc.ClientConn, from string) error {
+	_, err := linkpb.NewPeerClient(conn).Ask(ctx, &linkpb.Question{From: from, Question: &linkpb.Question_Term{Term: &linkpb.Term{}}})
+	return err
 }
 
 // Connect implements Network.
@@ -184,7 +206,7 @@ func (c *Client) Dial(ctx context.Context, addr string, hello *linkpb.Hello) (Up
 // it leads, and taking over that connection saves three round trips: TCP, TLS and HTTP/2.
 func (c *Client) connectLink(addr string) (conn *grpc.ClientConn, pooled *peer, disconnect func(), err error) {
 	if p := c.peers.acquireFresh(addr); p != nil {
-		return p.conn, p, func() { c.peers.release(p, false) }, nil
+		return p.conn, p, func() { c.peers.release(p) }, nil
 	}
 	conn, err = c.connect(addr)
 	return conn, nil, func() { _ = conn.Close() }, err
@@ -300,10 +322,7 @@ func (u *upConn) Recv() ([]*Down, error) {
 	}
 }
 
-// Ping asks for the term, which agents of every version answer at once.
-func (u *upConn) Ping(ctx context.Context) {
-	_, _ = linkpb.NewPeerClient(u.conn).Ask(ctx, &linkpb.Question{From: u.from, Question: &linkpb.Question_Term{Term: &linkpb.Term{}}})
-}
+func (u *upConn) Ping(ctx context.Context) { _ = ping(ctx, u.conn, u.from) }
 
 func (u *upConn) Close() { u.end(ErrClosed) }
 

@@ -46,7 +46,7 @@
 // # Goroutines
 //
 // Serve, ServeTenants and Mux.Run return only after all their goroutines have ended, and with them all
-// calls of Handler. A Client has only the goroutines of gRPC, and Close ends them. Each
+// calls of Handler. A Client has the goroutines of gRPC, and one that pings each silent connection. Close ends them. Each
 // link takes two goroutines at the leader as long as it lasts (one in the gRPC call, one
 // in the Handler), besides those that gRPC needs for itself. A relayed connection takes two.
 package link

@@ -44,6 +44,11 @@ type peer struct {
 	lastUse    uint64       // the value of peers.uses at the last acquire, for LRU
 }
 
+func (p *peer) answered() {
+	p.answers.Add(1)
+	p.answeredAt.Store(int64(time.Since(p.created)))
+}
+
 func newPeers(connect func(string) (*grpc.ClientConn, error)) *peers {
 	return &peers{connect: connect, known: map[string]*peer{}, retired: map[*peer]bool{}, replaced: map[string]time.Time{}}
 }
@@ -127,18 +132,39 @@ func (ps *peers) leastRecentlyUsed() (oldest *peer) {
 	return oldest
 }
 
-// release returns a peer to the pool. silent is true if the call began on an established connection and
-// timed out, and the peer answered nothing else meanwhile. The connection is then replaced, at most once per
-// replaceEvery, because it may be dead and TCP takes many seconds to notice. A connection that is
-// still being set up is kept, or it would never complete on a slow network.
-func (ps *peers) release(p *peer, silent bool) {
+// retire removes a silent connection from the pool, because it may be dead and TCP takes many seconds to
+// notice. It does so at most once per replaceEvery, and reports whether it has. The caller must still
+// release p.
+func (ps *peers) retire(p *peer) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if ps.known[p.addr] != p || p.conn.GetState() != connectivity.Ready || !ps.mayReplace(p) {
+		return false
+	}
+	ps.replaced[p.addr], ps.retired[p] = time.Now(), true
+	delete(ps.known, p.addr)
+	return true
+}
+
+// restore puts a retired connection back, unless its successor is established. The caller must still release p.
+func (ps *peers) restore(p *peer) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	next := ps.known[p.addr]
+	if ps.closed || (next == nil && len(ps.known) >= peersMax) || (next != nil && next.conn.GetState() == connectivity.Ready) {
+		return
+	}
+	if next != nil {
+		ps.retired[next] = true // its last call closes it, or else its idle timer
+	}
+	delete(ps.retired, p)
+	ps.known[p.addr] = p
+}
+
+// release returns a peer to the pool.
+func (ps *peers) release(p *peer) {
 	ps.mu.Lock()
 	p.questions--
-	if silent && ps.known[p.addr] == p && p.conn.GetState() == connectivity.Ready && ps.mayReplace(p) {
-		ps.replaced[p.addr] = time.Now()
-		ps.retired[p] = true
-		delete(ps.known, p.addr)
-	}
 	unused := p.questions == 0 && ps.retired[p]
 	if unused {
 		delete(ps.retired, p)
@@ -151,12 +177,15 @@ func (ps *peers) release(p *peer, silent bool) {
 	}
 }
 
-// closeIdle closes a peer, unless it is in use again or has left the pool.
+// closeIdle closes a peer, unless it is in use again.
 func (ps *peers) closeIdle(p *peer) {
 	ps.mu.Lock()
-	idle := p.questions == 0 && ps.known[p.addr] == p
+	idle := p.questions == 0
 	if idle {
-		delete(ps.known, p.addr)
+		delete(ps.retired, p)
+		if ps.known[p.addr] == p {
+			delete(ps.known, p.addr)
+		}
 	}
 	ps.mu.Unlock()
 	if idle {
@@ -169,7 +198,7 @@ func (ps *peers) closeIdle(p *peer) {
 func (ps *peers) mayReplace(p *peer) bool {
 	maps.DeleteFunc(ps.replaced, func(_ string, at time.Time) bool { return time.Since(at) >= replaceEvery })
 	_, repeat := ps.replaced[p.addr]
-	return time.Since(p.created) >= replaceEvery || p.answers.Load() > 0 && !repeat
+	return !repeat && (time.Since(p.created) >= replaceEvery || p.answers.Load() > 0)
 }
 
 func (ps *peers) close() {
