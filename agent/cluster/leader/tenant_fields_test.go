@@ -17,7 +17,7 @@ var decisions = []struct{ why, fields string }{
 	{"concerns only the tenant's other sidecars, and only within its prefixes", "Login: default_prefix own_prefix"},
 	{"checked when the link is enrolled", "Hello: agent link"},
 	{"limited in size, and only shown to the operator", "Login: pins; Beat: token_in_file"},
-	{"ignored, with all that it contains", "Hello: server; Beat: applied leaving marked leaving_nanos stalled starting vitals unverified catching_up unreached preferred_wait_nanos"},
+	{"ignored, with all that it contains", "Hello: server relayed; Beat: applied leaving marked leaving_nanos stalled starting vitals unverified catching_up unreached preferred_wait_nanos"},
 	{"refused, with all that it contains", "Command: establish jump_tokens set_version set_voters elapse elapse_changed tick; Query: counts"},
 	{"a kind that guard/rights.go knows, or a part of one",
 		"Up: beat propose query; Propose: command; Query: get list sessions watch tenant; Take: acquire terms; PlainTake: acquire terms; Open: agent; Resume: agent;" +
