@@ -14,7 +14,8 @@ import (
 //
 // So a candidate restarts the library's timer while there is a reason to expect more votes:
 //
-//   - Its own vote is still being written, or a voter says that it is writing one.
+//   - Its own vote is still being written, or a voter says that it is writing one, and no majority with fast
+//     disks has answered.
 //   - A voter answered an earlier ballot too late, whatever the cause. It now gets the time that it needed.
 //
 // No timer gets longer, and late answers are forgotten once there is a leader. So nothing stays slow when
@@ -45,9 +46,10 @@ type ballots struct {
 
 // ballot is one request to all other voters, for their pre-votes or for their votes.
 type ballot struct {
-	request any // the library gives the same pointer to each call
-	began   time.Time
-	open    []Server // the voters whose answers are outstanding
+	request  any // the library gives the same pointer to each call
+	began    time.Time
+	open     []Server // the voters whose answers are outstanding
+	answered []Server
 	// prolonged is true while there is a reason to wait. failed is true once the library has given up.
 	prolonged, failed bool
 	preVotes          preVotes
@@ -95,6 +97,9 @@ func (bs *ballots) newest() *ballot {
 func (bs *ballots) ended(b *ballot, id ServerID, err error) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
+	if i := slices.IndexFunc(b.open, func(s Server) bool { return s.ID == id }); i >= 0 && err == nil {
+		b.answered = append(b.answered, b.open[i])
+	}
 	b.open = slices.DeleteFunc(b.open, func(s Server) bool { return s.ID == id })
 	if b.failed && err == nil {
 		bs.late[id] = lateAnswer{max(bs.late[id].took, min(time.Since(b.began), ballotTimeouts*bs.timeout)), time.Now()}
@@ -127,10 +132,10 @@ func (n *Node) prolong(b *ballot) {
 	bs := &n.ballots
 	for n.pause(bs.timeout/checksPerTimeout) && n.started.Load() {
 		bs.mu.Lock()
-		current, open := bs.newest() == b, slices.Clone(b.open)
+		current, open, answered := bs.newest() == b, slices.Clone(b.open), slices.Clone(b.answered)
 		bs.mu.Unlock()
 		current = current && n.State() == raft.Candidate && time.Since(b.began) < ballotTimeouts*bs.timeout
-		waits := current && (n.raft.StoresOwnVote() || n.expectsAnswer(open, b.began))
+		waits := current && (n.raft.StoresOwnVote() || n.expectsAnswer(open, answered, b.began))
 		bs.mu.Lock()
 		b.prolonged = waits
 		bs.mu.Unlock()
@@ -145,17 +150,33 @@ func (n *Node) prolong(b *ballot) {
 	}
 }
 
-// expectsAnswer reports whether one of these voters, which were asked at the given time, is only slow.
-func (n *Node) expectsAnswer(voters []Server, asked time.Time) bool {
+// expectsAnswer reports whether one of these voters, which were asked at the given time, is only slow,
+// and worth the wait.
+func (n *Node) expectsAnswer(voters, answered []Server, asked time.Time) bool {
 	if slices.ContainsFunc(voters, func(s Server) bool { return time.Since(asked) < n.ballots.extraTime(s.ID) }) {
 		return true
 	}
 	for _, a := range n.askMembers(context.Background(), voters, n.farthest(), true) {
 		if a.Electing && a.DiskDelay < diskDelayMax {
-			return true
+			return !n.isFastMajority(answered)
 		}
 	}
 	return false
+}
+
+// isFastMajority reports whether this server and these voters are a majority with fast disks. If they have
+// split the vote, another election among them ends sooner than a slow voter's write.
+func (n *Node) isFastMajority(voters []Server) bool {
+	if n.DiskDelay() >= fastDisk || len(voters)+1 < n.majority() {
+		return false
+	}
+	fast := 1
+	for _, a := range n.askMembers(context.Background(), voters, n.farthest(), true) {
+		if a.DiskDelay > 0 && a.DiskDelay < fastDisk { // older releases report 0
+			fast++
+		}
+	}
+	return fast >= n.majority()
 }
 
 // Electing reports whether this server takes part in a slow election that has not ended: it is storing a

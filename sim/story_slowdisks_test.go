@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // All disks are so slow that no voter counts, so a drained leader stays. The followers can be
@@ -79,6 +81,27 @@ func TestStorySlowDiskIsNamedWithoutALeader(t *testing.T) {
 		survivor.Host.Disk.SetDelay(0)
 		if namesDisk() {
 			c.Fatal("it is still named")
+		}
+	}, asShipped(3))
+}
+
+// Two fast voters split the vote. They must try again, and not wait until the slow one has stored its vote.
+func TestStoryFastMajorityWaitsForNoSlowVote(t *testing.T) {
+	story(t, func(c *Cluster) {
+		slow, term, fast := c.settledLeader()
+		slow.Host.Disk.SetDelay(1900 * time.Millisecond)
+		time.Sleep(5 * time.Second) // until all disks are measured
+		for _, m := range fast {
+			own := m.Host.network().inc.transport
+			go func() {
+				_ = own.TimeoutNow(raft.ServerID(m.Agent().ServerID()), raft.ServerAddress(m.Host.Addr()), &raft.TimeoutNowRequest{
+					RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
+				}, new(raft.TimeoutNowResponse))
+			}()
+		}
+		c.waitLeads(5*time.Second, fast...)
+		if now := c.Leader().node().Term(); now == term+1 {
+			c.Fatal("the vote did not split")
 		}
 	}, asShipped(3))
 }
