@@ -114,6 +114,7 @@ func (d *Disk) crashNow() {
 	}
 	d.snapCrash = false
 	w.at(w.Now()+writeMin/2, func() {
+		w.checks.disturb(0) // the fault was drawn long ago, but strikes now
 		h.Crash()
 		h.RestartAfter(w.RestartDelay)
 	})
