@@ -32,7 +32,7 @@ func TestPathThatCarries1280Bytes(t *testing.T) {
 	hosts := []*host{l.host(1), l.host(2), l.host(3), l.host(4), l.host(5)}
 	for _, h := range hosts {
 		h.sh("ip link set eth0 gso_max_segs 1") // or the filter would see several segments as one packet
-		h.filter("meta length > 1280 counter drop")
+		h.filter("iifname eth0 meta length > 1280 counter drop")
 	}
 	voters, forwarder, sidecar := hosts[:3], hosts[3], hosts[4]
 	startVoters(voters, l.agents.Tenants.ServerFlags("")...)
