@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/raftlock/raftlock/consensus"
@@ -69,7 +70,7 @@ const patientElection = 4 * patientTimeout
 func (s *Schedule) allowForPatient() {
 	k := s.c.Checks
 	for ; s.stop.Err() == nil; s.sleep(100 * time.Millisecond) {
-		if s.c.awaitsPatient() {
+		if s.c.awaitsElectionOf(s.c.Voters[0]) {
 			k.mu.Lock()
 			k.calm.prolong(k.w.Now(), patientElection)
 			k.mu.Unlock()
@@ -77,17 +78,22 @@ func (s *Schedule) allowForPatient() {
 	}
 }
 
-// awaitsPatient reports whether there is no leader, and an unverified voter withholds its vote from all
-// but the patient voter, whose log is the longest.
-func (c *Cluster) awaitsPatient() bool {
-	patient := c.Voters[0].node()
-	if patient == nil || c.Leader() != nil {
+// awaitsElectionOf reports whether there is no leader, and an unverified voter withholds its vote from all
+// but this voter, whose log is the longest. A founder that has become a standby does not count.
+func (c *Cluster) awaitsElectionOf(voter *Member) bool {
+	candidate := voter.node()
+	if candidate == nil || c.Leader() != nil {
+		return false
+	}
+	servers, err := candidate.Servers()
+	if err != nil {
 		return false
 	}
 	withheld := false
-	for _, m := range c.Voters[1:] {
-		if n := m.node(); n != nil {
-			if n.LogEnd().Compare(patient.LogEnd()) >= 0 {
+	for _, m := range c.Voters {
+		votes := slices.ContainsFunc(servers, func(s consensus.Server) bool { return s.Voter && m.has(s.ID) })
+		if n := m.node(); n != nil && votes && m != voter {
+			if n.LogEnd().Compare(candidate.LogEnd()) >= 0 {
 				return false
 			}
 			withheld = withheld || !n.LogVerified()
