@@ -119,6 +119,7 @@ func TestAskPastDeadConnection(t *testing.T) {
 		if err := ask(); err != nil {
 			t.Fatal(err)
 		}
+		synctest.Wait() // gRPC can answer a call just before it reports the connection as ready
 		n.cut()
 		if err := ask(); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("asked nobody: %v", err)
