@@ -42,12 +42,13 @@ type Sample struct {
 
 // ResumedAfter returns when the first worker got its lock again after a fault. A grant that was on its way
 // at the fault must not count, so for each worker it takes the one that ends the longest wait.
+// A wait that is shorter than the time from the fault to its start is a later stall, and does not count either.
 func (s Sample) ResumedAfter(fault time.Time) (first time.Time) {
 	for _, grants := range s.Grants {
 		var resumed time.Time
 		var longest time.Duration
 		for i := 1; i < len(grants); i++ {
-			if wait := grants[i].Sub(grants[i-1]); grants[i].After(fault) && wait > longest {
+			if wait := grants[i].Sub(grants[i-1]); grants[i].After(fault) && wait > max(longest, grants[i-1].Sub(fault)) {
 				resumed, longest = grants[i], wait
 			}
 		}

@@ -60,3 +60,11 @@ func TestGrantOnItsWayEndsNoFailover(t *testing.T) {
 		t.Errorf("resumed at second %d, want 28", got.Unix())
 	}
 }
+
+func TestLaterStallIsNoFailover(t *testing.T) {
+	at := time.UnixMilli
+	s := Sample{Grants: [][]time.Time{{at(0), at(100), at(150), at(200), at(250), at(400)}}}
+	if got := s.ResumedAfter(at(20)); !got.Equal(at(100)) {
+		t.Errorf("resumed at %d ms, want 100", got.UnixMilli())
+	}
+}
