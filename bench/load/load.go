@@ -47,10 +47,12 @@ func (s Sample) ResumedAfter(fault time.Time) (first time.Time) {
 	for _, grants := range s.Grants {
 		var resumed time.Time
 		var longest time.Duration
-		for i := 1; i < len(grants); i++ {
-			if wait := grants[i].Sub(grants[i-1]); grants[i].After(fault) && wait > max(longest, grants[i-1].Sub(fault)) {
-				resumed, longest = grants[i], wait
+		since := fault // for a worker that had no grant before it
+		for _, grant := range grants {
+			if wait := grant.Sub(since); grant.After(fault) && wait > max(longest, since.Sub(fault)) {
+				resumed, longest = grant, wait
 			}
+			since = grant
 		}
 		if longest > 0 && (first.IsZero() || resumed.Before(first)) {
 			first = resumed

@@ -68,3 +68,11 @@ func TestLaterStallIsNoFailover(t *testing.T) {
 		t.Errorf("resumed at %d ms, want 100", got.UnixMilli())
 	}
 }
+
+func TestFirstGrantCanEndAFailover(t *testing.T) {
+	at := time.UnixMilli
+	s := Sample{Grants: [][]time.Time{{at(100), at(105)}}}
+	if got := s.ResumedAfter(at(20)); !got.Equal(at(100)) {
+		t.Errorf("resumed at %d ms, want 100", got.UnixMilli())
+	}
+}

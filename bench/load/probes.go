@@ -26,6 +26,7 @@ func (a *applications) probe(ctx context.Context, q Request) (Sample, error) {
 		for i := 1; i < len(grants); i++ {
 			pauses[w] = max(pauses[w], grants[i].Sub(grants[i-1]))
 		}
+		s.Grants[w] = grants[1:] // without the start
 	}
 	slices.Sort(pauses)
 	s.Pause, s.LongestPause = quantile(pauses, 50), quantile(pauses, 100)

@@ -40,11 +40,10 @@ func (c *cluster) stopLeader(ctx context.Context, signal syscall.Signal, duratio
 	if signal == syscall.SIGKILL {
 		err = leader.begin()
 	}
-	if err = errors.Join(err, m.err); err != nil {
+	if err = errors.Join(err, m.err, c.waitReady(ctx)); err != nil {
 		return load.Sample{}, err
 	}
-	m.Sample.Elapsed = m.Sample.ResumedAfter(signalled).Sub(signalled)
-	return m.Sample, c.waitReady(ctx)
+	return withFailoverTime(m.Sample, signalled)
 }
 
 // loseLeader kills or freezes the process that leads, while applications probe the other servers. It is
@@ -65,12 +64,17 @@ func (c *cluster) loseLeader(ctx context.Context, signal syscall.Signal, duratio
 	if err = errors.Join(err, m.err, leader.begin(), c.waitReady(ctx)); err != nil {
 		return load.Sample{}, err
 	}
-	resumed := m.Sample.ResumedAfter(signalled)
+	return withFailoverTime(m.Sample, signalled)
+}
+
+// withFailoverTime sets Elapsed to the time from the signal until the first application had a lock again.
+func withFailoverTime(s load.Sample, signalled time.Time) (load.Sample, error) {
+	resumed := s.ResumedAfter(signalled)
 	if resumed.IsZero() {
 		return load.Sample{}, fmt.Errorf("%w only after the clients had finished", errLeaderChanged)
 	}
-	m.Sample.Elapsed = resumed.Sub(signalled)
-	return m.Sample, nil
+	s.Elapsed = resumed.Sub(signalled)
+	return s, nil
 }
 
 // killHolder kills a process that holds a lock. The sample's pause is the time until a process on another host,
