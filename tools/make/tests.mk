@@ -26,7 +26,7 @@ race: host-race programs python-venv ## check: run the tests of packages with go
 	$(RACE_TEST) $(RACE_PACKAGES)
 	$(RACE_SIM) ./sim/... ./tests/processes/...
 
-# These have most of the goroutines. The simulator's other stories take a quarter of an hour under the race detector.
+# These have most of the goroutines. The simulator's other stories take up to 40 minutes under the race detector.
 RACE_SOON    := consensus sdk/go agent/cluster/leader link agent/local/session consensus/hraft agent/daemon uds gossip agent/local/route
 RACE_STORIES := TestSeed|TestStory(DetourOutlastsAFlappingPath|DisksAreFull|DrainedLeaderIsReplaced|ForgottenConnections|MinimumTimeChangesWhileLinksBreak|SlowLeaderWhoseTransferFails|TransferLeader|VotersMove)
 
