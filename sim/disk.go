@@ -145,11 +145,12 @@ func (d *Disk) current() *volume {
 }
 
 // crashed decides what is on the disk after a crash: everything that was acknowledged,
-// and of each write in flight nothing, a part or all. The caller holds mu.
+// and of each write in flight nothing, a part or all. A full disk keeps nothing of those.
+// The caller holds mu.
 func (d *Disk) crashed(inc *incarnation) {
 	next := inc.volume.clone()
 	for _, w := range inc.volume.inFlight {
-		if n := d.rng.IntN(w.parts + 1); n > 0 {
+		if n := d.rng.IntN(w.parts + 1); n > 0 && !d.full {
 			w.apply(next, n)
 		}
 	}

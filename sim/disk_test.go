@@ -98,6 +98,22 @@ func TestCrashDuringWrites(t *testing.T) {
 	same(t, "kinds of outcome", len(kept), 4)
 }
 
+func TestCrashAddsNothingToAFullDisk(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *World, _, _ *Host) {
+		for i := range 20 {
+			h := w.AddHost(fmt.Sprint("h", i))
+			h.Disk.Full(true)
+			logs, result := h.Disk.Logs(), make(chan error, 1)
+			go func() { result <- logs.StoreLogs(entries(1, 3)) }()
+			time.Sleep(writeMin / 2)
+			h.Crash()
+			wantErr(t, "a write in flight", <-result, ErrDead)
+			h.Restart()
+			same(t, "after the crash", bounds(t, h.Disk.Logs()), [2]uint64{0, 0})
+		}
+	})
+}
+
 func TestDiskFaults(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *World, a, b *Host) {
 		logs, kv := a.Disk.Logs(), a.Disk.KV()
