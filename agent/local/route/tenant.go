@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,6 +54,7 @@ type Tenant struct {
 	leader  atomic.Pointer[Leader] // nil: there is no link
 	trouble atomic.Pointer[string] // see Trouble
 	links   atomic.Uint32          // how many links the leader has, as last heard
+	named   namedLeader
 
 	// Only Run uses the rest.
 	number  uint64 // of the next link
@@ -74,8 +76,12 @@ func (t *Tenant) Leader() Leader {
 	return Leader{}
 }
 
-// Trouble says why the servers refuse this sidecar or cannot be reached, or returns "".
-func (t *Tenant) Trouble() string {
+// Trouble says why the servers refuse this sidecar, or why they or their leader cannot be reached. Otherwise it
+// returns "".
+func (t *Tenant) Trouble() string { return cmp.Or(t.reported(), t.named.unreached()) }
+
+// reported returns the detail of the last report.
+func (t *Tenant) reported() string {
 	if text := t.trouble.Load(); text != nil {
 		return *text
 	}
@@ -112,6 +118,7 @@ func (t *Tenant) serve(ctx context.Context, a *attempt) (next *attempt) {
 	leader := Leader{ServerID: w.ServerId, Address: a.address, Term: w.Term}
 	t.last, t.number = leader, max(t.number, a.number+1)
 	t.links.Store(w.Tenant.GetLinks())
+	t.named.forget()
 	t.leader.Store(&leader)
 	defer t.leader.Store(nil)
 	t.report(api.Reason_REASON_NO_LEADER, "") // until a heartbeat is answered
@@ -129,6 +136,7 @@ func (t *Tenant) serve(ctx context.Context, a *attempt) (next *attempt) {
 		defer t.cfg.Parts.LinkDown()
 		for frames, err := a.conn.Recv(); err == nil; frames, err = a.conn.Recv() {
 			current.received(frames)
+			t.named.forget()
 			for _, f := range frames {
 				if b := f.GetBeat(); b != nil {
 					t.links.Store(b.Links)
@@ -162,7 +170,7 @@ func (t *Tenant) spread() time.Duration {
 
 // report tells the sessions why there is no link: NO_LEADER, NO_QUORUM, or the reason of a refusal.
 func (t *Tenant) report(why api.Reason, detail string) {
-	if detail != "" && t.Trouble() == "" {
+	if detail != "" && t.reported() == "" {
 		t.cfg.Log.Warn("no connection to the leader", "reason", detail)
 	}
 	t.trouble.Store(&detail)

@@ -170,6 +170,9 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 	w := a.welcome
 	if w != nil {
 		s.unreached = 0
+		if s.named.heard(w.LeaderAddress) {
+			s.cfg.Log.Warn("no leader is reachable", "reason", s.named.unreached())
+		}
 	}
 	switch why, detail := refusalOf(a); {
 	case detail != "":

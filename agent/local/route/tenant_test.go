@@ -187,6 +187,34 @@ func TestTenantKeepsASlowLinkAndReplacesAForgottenOne(t *testing.T) {
 	})
 }
 
+func TestTenantNamesTheLeaderThatItCannotReach(t *testing.T) {
+	for _, linkBreaks := range []bool{false, true} {
+		s := &servers{}
+		withSidecar(t, "a b c", s, func(t *testing.T) {
+			saysAfter := func(d time.Duration, want string) {
+				t.Helper()
+				time.Sleep(d)
+				if got, _, _ := strings.Cut(s.router.Trouble(), ":"); got != want {
+					t.Errorf("it says %q, want %q", got, want)
+				}
+			}
+			s.change(func() { s.paused = map[string]bool{"a": true} })
+			if linkBreaks {
+				s.link.Close()
+			}
+			saysAfter(time.Second, "") // this could be an ordinary failover
+			saysAfter(6*time.Second, "cannot reach the leader at a")
+			saysAfter(time.Minute, "cannot reach the leader at a")
+			s.change(func() { s.leader = "" })
+			saysAfter(5*time.Second, "")
+			s.change(func() { s.leader, s.term = "a", 2 })
+			saysAfter(10*time.Second, "cannot reach the leader at a")
+			s.change(func() { s.paused = nil })
+			saysAfter(link.LoginTimeout+time.Second, "")
+		})
+	}
+}
+
 func TestTenantSparesBusyServers(t *testing.T) {
 	s := &servers{links: 1000}
 	withSidecar(t, "a", s, func(t *testing.T) {

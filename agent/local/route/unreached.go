@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/raftlock/raftlock/link"
@@ -40,7 +41,7 @@ func (p *poll) failure(quorum bool) string {
 	}
 	switch {
 	case at != "" && (p.leader.address == "" || p.noLink):
-		return "cannot reach the leader at " + at + ": check that host, and the firewalls between here and there, and look for lost packets or a full link"
+		return cannotReach(at)
 	case quorum || len(p.failed) == 0:
 		return ""
 	}
@@ -49,6 +50,43 @@ func (p *poll) failure(quorum bool) string {
 		failed = append(failed[:namedMax], "...")
 	}
 	return "too few voters answer: cannot reach " + strings.Join(failed, ", ")
+}
+
+func cannotReach(leader string) string {
+	return "cannot reach the leader at " + leader +
+		": check that host, and the firewalls between here and there, and look for lost packets or a full link"
+}
+
+// namedLeader notices that the servers keep naming a leader from which a tenant's sidecar hears nothing.
+type namedLeader struct {
+	mu      sync.Mutex // guards the rest
+	address string     // "": the last server named none, or the leader has been heard
+	since   time.Time  // when address was first named
+	overdue bool       // it was still named after unreachedAfter
+}
+
+// heard notes whom a server has named. It returns true when that leader first counts as unreachable.
+func (n *namedLeader) heard(address string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if address != n.address {
+		n.address, n.since, n.overdue = address, time.Now(), false
+	}
+	before := n.overdue
+	n.overdue = address != "" && time.Since(n.since) >= unreachedAfter
+	return n.overdue && !before
+}
+
+func (n *namedLeader) forget() { n.heard("") }
+
+// unreached names the leader that cannot be reached, or returns "".
+func (n *namedLeader) unreached() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.overdue {
+		return ""
+	}
+	return cannotReach(n.address)
 }
 
 // isUnreachable reports whether an attempt to make a link failed without an answer.
