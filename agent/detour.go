@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/raftlock/raftlock/internal/detourtext"
+	"github.com/raftlock/raftlock/telemetry"
 )
 
 // RelaysTo reports whether this agent relays other agents' connections to an address. That can only be
@@ -35,10 +38,21 @@ func (a *Agent) detourOutlook() []string {
 // awaitsDirectLink returns a message while this agent is on a detour, and "" otherwise. A ready agent must be
 // able to replace a voter, and Raft takes no detours.
 func (a *Agent) awaitsDirectLink() string {
-	if a.router.Leader().Relay == "" {
+	leader := a.router.Leader()
+	if leader.Relay == "" {
 		return ""
 	}
-	return "waiting until this agent reaches the leader without a detour"
+	return "waiting until this agent reaches the leader at " + leader.Address + " without a detour"
+}
+
+// brokenPathOfMember says why this agent is not ready while it is a voter or standby on a detour, and is ""
+// otherwise. A standby is included, because it cannot take a missing vote, and may not hear that it has been promoted.
+func (a *Agent) brokenPathOfMember() string {
+	leader := a.router.Leader()
+	if leader.Relay == "" || a.role() == telemetry.Forwarder {
+		return ""
+	}
+	return detourtext.Reason(cmp.Or(a.nameOf(leader.ServerID), leader.ServerID), leader.Address)
 }
 
 // replicas returns where to look for a replica. On a detour the relay comes first, because the others may

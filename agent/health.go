@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/raftlock/raftlock/api/health"
@@ -13,6 +14,12 @@ const survivorAfter = 30 * time.Second
 // OwnStatus returns the part of the status that this agent knows without asking another. It takes an
 // answered heartbeat as proof of a quorum.
 func (a *Agent) OwnStatus() *api.StatusResponse {
+	s := a.statusWithoutDetour()
+	s.Starting = cmp.Or(s.Starting, a.brokenPathOfMember())
+	return s
+}
+
+func (a *Agent) statusWithoutDetour() *api.StatusResponse {
 	s := &api.StatusResponse{
 		Agent: a.Name(), ServerId: a.ServerID(), ClusterId: a.ClusterID(), Reach: a.Reach(), Behind: a.Behind(), Starting: a.Starting(),
 	}
@@ -28,7 +35,7 @@ func (a *Agent) Started() bool {
 	if a.wasReady.Load() {
 		return true
 	}
-	v, node := health.Of(a.OwnStatus()), a.Node()
+	v, node := health.Of(a.statusWithoutDetour()), a.Node()
 	if v.Ready() || v.Has(health.NoQuorum) && node != nil && node.HasState() && a.cfg.Clock()-a.startedAt >= survivorAfter {
 		a.wasReady.Store(true)
 	}

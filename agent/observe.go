@@ -42,7 +42,9 @@ func (a *Agent) observed() telemetry.State {
 		Role:  a.role(), Raft: a.raft.Measured(), ClusterID: a.ClusterID(),
 		Problems: map[string]bool{
 			telemetry.ProblemDraining: a.Sessions().Leaving(), telemetry.ProblemDisk: a.vitals.DiskHangs(),
-			telemetry.ProblemGossip: a.gossipProblem() != "", telemetry.ProblemOther: a.Doing() != "",
+			telemetry.ProblemGossip: a.gossipProblem() != "",
+			// Most short detours are harmless, and the alert's delay ignores them.
+			telemetry.ProblemOther: a.Doing() != "" || a.router.Leader().Relay != "",
 		},
 	}
 	if node := a.Node(); node != nil {
@@ -90,8 +92,11 @@ func critical(domains []linkpb.Domain) map[string]bool {
 
 // role returns the role of this agent, in the words that the status and the log use.
 func (a *Agent) role() string {
-	if a.ClusterID() == "" {
+	switch {
+	case a.ClusterID() == "":
 		return telemetry.Fresh
+	case a.member.Removed(): // on a detour, the log entry that says so does not arrive
+		return telemetry.Forwarder
 	}
 	return a.raft.Role()
 }

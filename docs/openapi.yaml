@@ -557,7 +557,7 @@ components:
         status:
           description: |
             - `alive`, `ready`, `started`: the check has passed.
-            - `not ready`: the agent reaches no leader; see `reason`.
+            - `not ready`: the agent reaches no leader; see `reason`. With `detail`, it is a voter or standby on a [detour](network.md#detours), and locks work.
             - `catching up`: this voter has fallen more than 3 s behind the leader, and has yet to apply `behind` entries.
             - `draining`: it refuses new locks.
             - `starting`: [no other host may stop yet](hosts.md#autoscaling-groups); see `detail`.

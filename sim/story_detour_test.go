@@ -79,6 +79,68 @@ func TestStoryDetour(t *testing.T) {
 	}
 }
 
+// Nothing is written here, so no member falls behind.
+func TestStoryDetourAndReadiness(t *testing.T) {
+	for _, broken := range brokenPaths[1:3] {
+		for _, role := range []string{"voter", "standby", "forwarder"} {
+			t.Run(role+", "+broken.name, func(t *testing.T) {
+				story(t, func(c *Cluster) {
+					c.waitStandbys()
+					c.waitReady(time.Minute, c.Members()...)
+					leader, _, others := c.settledLeader()
+					m := map[string]*Member{"voter": others[0], "standby": c.Candidates[0], "forwarder": c.Forwarders[0]}[role]
+					c.Wait(time.Second, "start", m.Agent().Started)
+					broken.do(c.W.Net, m.Host, leader.Host)
+					time.Sleep(detourPause)
+					for range 15 {
+						time.Sleep(time.Second)
+						if v := health.Of(m.Agent().OwnStatus()); v.Ready() != (role == "forwarder") || !v.Grants() || !m.Agent().Started() {
+							c.Fatal("the verdict is %q, started: %v", v, m.Agent().Started())
+						}
+					}
+					s := c.statusAt(m)
+					if role != "forwarder" && !strings.Contains(s.Starting, leader.Host.Addr()) || strings.Contains(fmt.Sprint(s.Outlook), "gone") {
+						c.Fatal("the status says %q and %q", s.Starting, s.Outlook)
+					}
+					if role == "voter" {
+						if n := health.MayFail(c.statusAt(others[1])); n != 0 {
+							c.Fatal("%d more voters may fail", n)
+						}
+					}
+					c.W.Net.Heal()
+					c.Wait(20*time.Second, "readiness", func() bool { return health.Of(m.Agent().OwnStatus()).Ready() })
+				}, asShipped(3), func(cfg *ClusterConfig) { cfg.Candidates = 2 })
+			})
+		}
+	}
+}
+
+func TestStoryNoDrainBesideAVoterOnADetour(t *testing.T) {
+	story(t, func(c *Cluster) {
+		leader, _, others := c.settledLeader()
+		c.W.Net.wallBetween(others[0].Host, leader.Host, Wall{})
+		time.Sleep(detourPause + 2*time.Second)
+		for range 15 {
+			if r := c.drain(others[1]); r.Ready {
+				c.Fatal("the drain has ended: %v", r)
+			}
+			time.Sleep(time.Second)
+		}
+	}, asShipped(3))
+}
+
+// The voter cannot get the log entry that removes it.
+func TestStoryReplacedVoterOnADetourIsReady(t *testing.T) {
+	story(t, func(c *Cluster) {
+		c.waitStandbys()
+		leader, _, others := c.settledLeader()
+		m := others[0]
+		c.cutPath(m, leader)
+		c.Wait(time.Minute, "replacement", func() bool { voters, _ := c.roles(); return !voters[m.name] })
+		c.Wait(5*time.Second, "readiness", func() bool { return health.Of(m.Agent().OwnStatus()).Ready() })
+	}, asShipped(3), func(cfg *ClusterConfig) { cfg.Candidates, cfg.ReplaceAfter = 2, 20*time.Second })
+}
+
 func TestStoryDetourLosesItsRelay(t *testing.T) {
 	needs.Slow(t)
 	for name, fault := range map[string]func(c *Cluster, relay *Host){

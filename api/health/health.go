@@ -19,7 +19,7 @@ const (
 	NoLeader     Condition = "no_leader"      // it reaches no leader that can commit
 	Draining     Condition = "draining"       // it is being drained
 	Full         Condition = "full"           // the voters' disks have no room for more locks
-	Starting     Condition = "starting"       // it has not been ready since its start
+	Starting     Condition = "starting"       // it has not been ready since its start, or is a member on a detour
 	CatchingUp   Condition = "catching_up"    // it is a voter, and lacks a part of the log
 	VoterMissing Condition = "voter_missing"  // a voter does not answer, or its disk hangs
 	TooFewVoters Condition = "too_few_voters" // there are fewer voters than wanted

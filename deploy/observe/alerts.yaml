@@ -47,7 +47,7 @@ groups:
           severity: warning
         annotations:
           summary: "The agent at {{ $labels.instance }} has a problem: {{ $labels.problem }}"
-          description: A drain does not end, its disk hangs, a gossip port is blocked, or something else needs a person.
+          description: A drain does not end, its disk hangs, a gossip port or its path to the leader is blocked, or something else needs a person.
           action: Run "raftlock status" on that host, and search the page for what it says.
           runbook: docs/alerts.md#raftlockagenthasproblem
 

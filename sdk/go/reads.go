@@ -298,8 +298,8 @@ type Status struct {
 	// Behind is how many log entries this voter still lacks while it catches up. It is 0
 	// if it has caught up, or is not a voter.
 	Behind uint64 `json:"behind"`
-	// Starting says what the agent waits for before it is ready for the first time. Locks work
-	// meanwhile, but no other agent should be stopped.
+	// Starting says what the agent waits for before it is ready: after its start, and while it is a voter or
+	// standby on a detour. Locks work meanwhile, but no other agent should be stopped.
 	Starting string `json:"starting,omitempty"`
 	// KernelLimits says what does not work because the agent's host has an old kernel. Each element
 	// is a human-readable sentence.

@@ -3,6 +3,7 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -42,6 +43,18 @@ func (h *host) says(text string) (problems string) {
 		return contains(problems, text)
 	})
 	return problems
+}
+
+// answers waits until the agent's answer to a GET has all these texts.
+func (h *host) answers(path string, texts ...string) {
+	h.lab.t.Helper()
+	h.until("an answer to "+path, func(context.Context) error {
+		body, err := h.run("curl", "--silent", "--unix-socket", h.agent.Socket, "http://localhost"+path)
+		for _, text := range texts {
+			err = cmp.Or(err, contains(body, text))
+		}
+		return err
+	})
 }
 
 func contains(text, part string) error {

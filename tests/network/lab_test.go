@@ -47,7 +47,7 @@ type host struct {
 // newLab makes a lab without hosts, and marks the test as parallel.
 func newLab(t *testing.T) *lab {
 	t.Helper()
-	needs.Programs(t, "ip", "nft", "nsenter", "mount")
+	needs.Programs(t, "ip", "nft", "nsenter", "mount", "curl")
 	if !needs.Root(t, "agents in network namespaces") {
 		needs.LeaveOut(t, "root")
 	}

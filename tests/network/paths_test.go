@@ -71,6 +71,8 @@ func TestDetour(t *testing.T) {
 			voters, h, held := newLab(t).cutOffForwarder(verdict, nil, nil)
 			h.grants()
 			status := h.says("reaches the leader host1 by a detour through")
+			h.answers("/metrics", `raftlock_problem{problem="other"} 1`, "raftlock_serving 1")
+			h.answers("/readyz", `"ready"`)
 			relay := slices.IndexFunc(voters, func(v *host) bool { return strings.Contains(status, "through "+v.name) })
 			voters[relay].unplug()
 			h.grants()
@@ -82,9 +84,28 @@ func TestDetour(t *testing.T) {
 				}
 				return nil
 			})
+			h.answers("/metrics", `raftlock_problem{problem="other"} 0`)
 			must(t, held.Unlock(t.Context())) // it fails for a lost lock
 		})
 	}
+}
+
+func TestVoterOnADetourIsNotReady(t *testing.T) {
+	l := newLab(t)
+	voters := []*host{l.host(1), l.host(2), l.host(3)}
+	startVoters(voters)
+	leader, h := voters[0], voters[1]
+	h.answers("/startupz", `"started"`)
+	leader.filter("ip saddr " + h.address + " tcp dport 7950 drop")
+	h.answers("/readyz", `"not ready"`, "no direct path to the leader host1 at "+leader.address)
+	h.grants()
+	h.answers("/startupz", `"started"`)
+	h.answers("/metrics", `raftlock_problem{problem="other"} 1`, "raftlock_serving 1")
+	if out, err := h.raftlock("status", "--want", "serving"); err == nil || strings.Contains(out, "starting") {
+		t.Errorf("status --want serving: %v\n%s", err, out)
+	}
+	leader.sh("nft flush ruleset")
+	h.answers("/readyz", `"ready"`)
 }
 
 func TestNoDetourWhilePlaintextIsAccepted(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
+	"github.com/raftlock/raftlock/internal/detourtext"
 )
 
 // healthBody is the answer of the probes.
@@ -14,7 +15,7 @@ type healthBody struct {
 	Reason string `json:"reason,omitempty"`
 	// Behind is how many log entries this voter lacks while it catches up.
 	Behind uint64 `json:"behind,omitempty"`
-	// Detail says what a starting agent waits for.
+	// Detail says what a starting agent waits for, or names the broken path of a member on a detour.
 	Detail string `json:"detail,omitempty"`
 }
 
@@ -31,10 +32,12 @@ func (h *Handler) ready(w http.ResponseWriter, _ *http.Request) {
 		return
 	case v.Has(health.NoCluster, health.NoQuorum, health.NoLeader):
 		body = healthBody{Status: "not ready", Reason: reasons.Name(st.Reach)}
-	case v.Has(health.CatchingUp):
+	case v.Has(health.CatchingUp) && !detourtext.Is(st.Starting):
 		body = healthBody{Status: "catching up", Behind: st.Behind}
 	case v.Has(health.Draining):
 		body = healthBody{Status: "draining"}
+	case detourtext.Is(st.Starting): // its Raft server has no leader
+		body = healthBody{Status: "not ready", Reason: reasons.Name(api.Reason_REASON_NO_LEADER), Detail: st.Starting}
 	default:
 		body = healthBody{Status: "starting", Detail: st.Starting}
 	}

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/detourtext"
 )
 
 var heldLock = &api.PlainLock{
@@ -193,6 +194,11 @@ func TestOtherPaths(t *testing.T) {
 	w := ask(c, http.MethodGet, "/readyz", "", nil)
 	if w.Code != http.StatusServiceUnavailable || strings.TrimSpace(w.Body.String()) != `{"status":"catching up","behind":4711}` {
 		t.Errorf("a voter that catches up: %d %s", w.Code, w.Body)
+	}
+	own.Draining, own.Starting = false, detourtext.Reason("n1", "n1:7950")
+	onDetour := `{"status":"not ready","reason":"NO_LEADER","detail":"no direct path to the leader n1 at n1:7950"}`
+	if w := ask(c, http.MethodGet, "/readyz", "", nil); w.Code != http.StatusServiceUnavailable || strings.TrimSpace(w.Body.String()) != onDetour {
+		t.Errorf("a voter on a detour: %d %s", w.Code, w.Body)
 	}
 	own.Reach = api.Reason_REASON_NO_QUORUM
 	if w := ask(c, http.MethodGet, "/readyz", "", nil); w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "NO_QUORUM") {

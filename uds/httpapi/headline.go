@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/detourtext"
 )
 
 // Health is the cluster's condition, as the web page shows it.
@@ -58,7 +59,11 @@ func assess(st *api.StatusResponse) (h Health, headline, detail string) {
 	case health.Full:
 		return h, "The voters' disks are full.", "Nobody gets a new lock. Locks that are held stay held. Release locks, or free disk space."
 	case health.Starting:
-		return h, "This agent is starting.", "Locks work, but stop no other host yet. " + sentence(st.Starting)
+		headline = "This agent is starting."
+		if detourtext.Is(st.Starting) {
+			headline = "This agent reaches the leader only by a detour."
+		}
+		return h, headline, "Locks work, but stop no other host yet. " + sentence(st.Starting)
 	case health.CatchingUp:
 		return h, "This agent is catching up.", "Locks work. " + spare
 	case health.VoterMissing:

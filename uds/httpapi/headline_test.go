@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/detourtext"
 )
 
 // agents returns living voters, followed by dead ones.
@@ -35,6 +36,8 @@ func TestHeadline(t *testing.T) {
 		{"too few", &api.StatusResponse{QuorumSize: 2, VotersWanted: 5, Nodes: agents(3, 0)}, Degraded, "Only 3 of 5 voters.", "One more voter may fail."},
 		{"catching up", &api.StatusResponse{QuorumSize: 2, Behind: 9, Nodes: agents(3, 0)}, Degraded, "This agent is catching up.", "Locks work."},
 		{"starting", &api.StatusResponse{QuorumSize: 2, Starting: "waiting for c", Nodes: agents(3, 0)}, Degraded, "This agent is starting.", "Waiting for c."},
+		{"on a detour", &api.StatusResponse{QuorumSize: 2, Starting: detourtext.Reason("a", "a:1"), Behind: 9, Nodes: agents(2, 1)},
+			Degraded, "This agent reaches the leader only by a detour.", "No direct path to the leader a at a:1."},
 		{"full", &api.StatusResponse{QuorumSize: 2, StateBytes: 5, StateMaxBytes: new(uint64(5)), Nodes: agents(3, 0)}, Down, "The voters' disks are full.", "Release locks"},
 		{"not ready", &api.StatusResponse{Doing: "waiting for more agents"}, Degraded, "This agent is not ready.", "Waiting for more agents."},
 		{"not ready, no leader", &api.StatusResponse{Doing: "waiting for more agents"}, Down, "This agent is not ready.", "Waiting for more agents."},

@@ -130,6 +130,13 @@ func (w *Switch) Problem() string {
 	return w.problem
 }
 
+// Removed reports whether the leader's last answer said that this agent is no member.
+func (w *Switch) Removed() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.removed.IsZero()
+}
+
 // Run starts or stops the server after each heartbeat answer, until ctx ends. Without a leader
 // it does nothing. It returns an error if the agent must stop.
 func (w *Switch) Run(ctx context.Context) error {

@@ -127,7 +127,8 @@ func (mgr *Manager) member(m consensus.Server, facts *linkpb.RaftServer, agents 
 	}
 	contact := mgr.cfg.Leadership.Contact(m.ID)
 	x.Away = min(contact.Silence, max(now-mgr.since, 1))
-	x.Running = contact.Silence == 0 || (linked && !a.Relayed && now-a.LastBeat <= leader.HeartbeatTimeout)
+	beats := linked && now-a.LastBeat <= leader.HeartbeatTimeout
+	x.Running, x.Relayed = contact.Silence == 0 || beats && !a.Relayed, beats && a.Relayed
 	if !linked && now-mgr.since < linkTime {
 		x.Away = max(x.Away, 1)
 	}

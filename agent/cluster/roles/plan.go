@@ -26,6 +26,8 @@ type Server struct {
 	// Running is true if the agent sends heartbeats or its Raft server answers. Away can still be above
 	// 0, for example while the server starts.
 	Running bool
+	// Relayed is true if the agent's heartbeats arrive by a detour. That only changes the words of Outlook.
+	Relayed bool
 	// Has is the server's match index, or 0 while it does not answer.
 	Has uint64
 	// Awaited says for how long this voter has kept a starting agent from becoming ready.

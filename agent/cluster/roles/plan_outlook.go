@@ -114,6 +114,8 @@ func (s Situation) because(v Server) string {
 		return v.Name + " is being drained"
 	case v.Forwarder:
 		return v.Name + " may not vote any more (--role forwarder)"
+	case v.Away > 0 && v.Relayed:
+		return v.Name + " has had no direct path to the leader for " + rough(v.Away)
 	case v.Away > 0:
 		return v.Name + " has been gone for " + rough(v.Away)
 	case v.Role == Standby || v.Awaited >= restart:

@@ -1221,8 +1221,8 @@ type StatusResponse struct {
 	Plaintext bool `protobuf:"varint,23,opt,name=plaintext,proto3" json:"plaintext,omitempty"`
 	// When this agent's certificate expires. 0: it has none.
 	CertificateExpiresUnixNanos int64 `protobuf:"varint,24,opt,name=certificate_expires_unix_nanos,json=certificateExpiresUnixNanos,proto3" json:"certificate_expires_unix_nanos,omitempty"`
-	// What this agent waits for before it is ready for the first time, as human-readable text. Locks
-	// work meanwhile, but no other agent should be stopped. Empty once it has been ready.
+	// What this agent waits for before it is ready, as human-readable text: after its start, and while it is a
+	// voter or standby on a detour. Locks work meanwhile, but no other agent should be stopped.
 	Starting string `protobuf:"bytes,25,opt,name=starting,proto3" json:"starting,omitempty"`
 	// What does not work because this host's kernel is old, as human-readable sentences.
 	KernelLimits []string `protobuf:"bytes,26,rep,name=kernel_limits,json=kernelLimits,proto3" json:"kernel_limits,omitempty"`

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/detourtext"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/needs"
 )
@@ -144,6 +145,9 @@ func TestStatus(t *testing.T) {
 			}
 		}, 0, []string{"healthy:  yes\n", "-\nand 30 dead agents: see raftlock members\n"}, 0},
 		{"it starts", func(s *raftlockv1.StatusResponse) { s.Starting = "waiting for n3" }, 1, []string{"degraded: starting: waiting for n3\n"}, 1},
+		{"it is a voter on a detour, so nobody has to start it", func(s *raftlockv1.StatusResponse) {
+			s.Starting, s.Behind, s.Nodes, s.Agent = detourtext.Reason("n1", "n1:7950"), 9, nodes("+-+"), "n2"
+		}, 1, []string{"degraded: no direct path to the leader n1 at n1:7950; stop no other host\n", "1 wait\n\nNODE  "}, 1},
 		{"fewer voters than wanted", func(s *raftlockv1.StatusResponse) { s.VotersWanted = 5 }, 1, []string{"degraded: only 3 of 5 voters\n"}, 0},
 		{"a host alone", func(s *raftlockv1.StatusResponse) { s.VotersWanted, s.Nodes = 1, nodes("+") }, 0, []string{"healthy:  yes\n"}, 0},
 		{"no leader", func(s *raftlockv1.StatusResponse) { s.HasQuorum, s.LeaderName = false, "" }, 1, []string{"no: no leader", "none known"}, 1},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/raftlock/raftlock/api/health"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/detourtext"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -154,6 +155,9 @@ func summarize(s raftlock.Status) summary {
 		v.text = "no: the voters' disks are full, so new locks are refused; release locks, or free disk space"
 	case health.Starting:
 		v.text = "degraded: starting: " + s.Starting
+		if detourtext.Is(s.Starting) {
+			v.text = "degraded: " + s.Starting + "; stop no other host"
+		}
 	case health.CatchingUp:
 		v.text = fmt.Sprintf("degraded: this voter catches up, and lacks %s of the log", counted(s.Behind, "entry", "entries"))
 	case health.VoterMissing:
@@ -270,6 +274,7 @@ func changes(s raftlock.Status, v summary) string {
 func repair(s raftlock.Status, v summary) []string {
 	const orKubernetes = ", or docs/dead-node.md in Kubernetes"
 	switch {
+	case detourtext.Is(s.Starting) && slices.Equal(v.gone, []string{s.Agent}): // the outlook has the advice
 	case len(v.gone) > 0 && s.HasQuorum:
 		return []string{"start the missing voters; for a dead host see docs/hosts.md#remove-a-dead-host" + orKubernetes}
 	case len(v.gone) > 0, s.ClusterID != "" && s.Conditions.Has(health.NoQuorum):

@@ -176,7 +176,8 @@ class Status:
     keys: tuple[Key, ...] = ()
     plaintext: bool = False  # this agent also accepts agents without a key
     certificate_expires: datetime | None = None  # None if this agent has no certificate
-    # What the agent waits for before it is ready for the first time. Locks work meanwhile.
+    # What the agent waits for before it is ready: after its start, and while it is a voter or
+    # standby on a detour. Locks work meanwhile.
     starting: str = ""
     kernel_limits: tuple[str, ...] = ()  # what does not work because the host's kernel is old
     totals: Totals | None = None  # None without a quorum, and with a leader older than 0.4.0
