@@ -50,6 +50,8 @@ type ClusterConfig struct {
 	DelayLeast, DelayMost time.Duration
 	// TCP runs the real transports on simulated connections, whose handshakes take round trips (tcp.go).
 	TCP bool
+	// Cores is how many cores each agent has, if TCP is set (cpu.go). With 0, work takes no time.
+	Cores int
 	// RealJournal gives the journal its real size, so that moving its entries takes no more syncs than on a real host.
 	RealJournal bool
 	// Tenants is the text of the tenants file, or empty if there is none.

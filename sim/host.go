@@ -66,6 +66,7 @@ type incarnation struct {
 	transport *transport
 	handler   link.Handler
 	listener  *tcpListener
+	cpu       *cpu // set before the incarnation's first connection
 	volume    *volume
 	calls     map[*call]struct{}
 }
@@ -80,7 +81,6 @@ func (w *World) AddHost(name string) *Host {
 	defer w.mu.Unlock()
 	h.index = len(w.hosts)
 	w.hosts = append(w.hosts, h)
-	w.Net.grow()
 	w.addressLocked(h)
 	h.inc = newIncarnation(h, 1, newVolume(h.Disk))
 	return h

@@ -26,7 +26,7 @@ type Net struct {
 	w *World
 
 	// Guarded by World.mu.
-	rng                [][]*rand.Rand // one for each directed link, by the indexes of its hosts
+	rngs               map[[2]int]*rand.Rand // see rng
 	cuts               []*cut
 	walls              []*wall
 	forgotten          map[pool]time.Duration // when Raft replaces each; 0 until it is used
@@ -50,25 +50,24 @@ func newNet(w *World) *Net {
 	return &Net{
 		BreakAfter: 10 * time.Second, RPCTimeout: 700 * time.Millisecond, DialTimeout: 5 * time.Second,
 		w: w, minDelay: DelayLeast, maxDelay: DelayMost, forgotten: make(map[pool]time.Duration),
+		rngs: make(map[[2]int]*rand.Rand),
 	}
 }
 
-// grow adds the random generators for the links of a new host. The caller holds mu.
-func (n *Net) grow() {
-	last := len(n.w.hosts) - 1
-	n.rng = append(n.rng, nil)
-	for i := range n.rng {
-		for j := len(n.rng[i]); j <= last; j++ {
-			n.rng[i] = append(n.rng[i], n.w.Rand(fmt.Sprintf("net/%d/%d", i, j)))
-		}
+// rng returns the random generator for the messages from one host to another. The caller holds mu.
+func (n *Net) rng(from, to *Host) *rand.Rand {
+	path := [2]int{from.index, to.index}
+	if n.rngs[path] == nil {
+		n.rngs[path] = n.w.Rand(fmt.Sprintf("net/%d/%d", from.index, to.index))
 	}
+	return n.rngs[path]
 }
 
 // plan draws a message's delay, and whether it is lost. It draws the same number of
 // random values for each message, whatever the settings are, so that a change of the
 // settings does not change later draws. The caller holds mu.
 func (n *Net) plan(from, to *Host) (delay time.Duration, lost bool) {
-	r := n.rng[from.index][to.index]
+	r := n.rng(from, to)
 	fraction, late, chance, howLate := r.Float64(), r.Float64(), r.Float64(), r.Float64()
 	if from == to {
 		return to.cpuDelay + 20*time.Microsecond + time.Duration(fraction*float64(100*time.Microsecond)), false
@@ -87,7 +86,7 @@ func (n *Net) plan(from, to *Host) (delay time.Duration, lost bool) {
 // again draws whether a datagram arrives a second time, and how much later. The caller
 // holds mu.
 func (n *Net) again(from, to *Host) (later time.Duration, twice bool) {
-	r := n.rng[from.index][to.index]
+	r := n.rng(from, to)
 	chance, howLate := r.Float64(), r.Float64()
 	return time.Duration(howLate * float64(n.repeat)), from != to && chance < n.repeating
 }

@@ -70,7 +70,7 @@ const heldSpread = 80 * time.Millisecond
 
 // heldFor returns how much longer HoldTo delays a datagram. The caller holds mu.
 func (w *World) heldFor(from, to *Host) time.Duration {
-	r := w.Net.rng[from.index][to.index]
+	r := w.Net.rng(from, to)
 	return to.holdUntil - w.Now() + time.Duration(r.Int64N(int64(heldSpread)))
 }
 

@@ -25,6 +25,8 @@ type Pool struct {
 	islands map[string]string
 	// addresses: members have gossip addresses although there are no islands.
 	addresses bool
+	// thin has the thin hosts, which are in everybody's view but have none of their own.
+	thin []membership.Member
 }
 
 func newPool() *Pool {
@@ -123,7 +125,7 @@ func (s *seat) Members() []membership.Member {
 		}
 		return 1
 	})
-	return out
+	return append(out, s.p.thin...)
 }
 
 // Address returns the address of a Raft server. If its host is down, this is its last

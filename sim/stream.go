@@ -142,7 +142,7 @@ func (e *end) enqueue(it item) (lost bool) {
 func (e *end) stall() {
 	e.stalled = true
 	w := e.s.w
-	r := w.Net.rng[e.party.host.index][e.peer.party.host.index]
+	r := w.Net.rng(e.party.host, e.peer.party.host)
 	after := time.Duration(r.Float64() * float64(w.Net.BreakAfter))
 	time.AfterFunc(after, func() {
 		w.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"math"
 	"net"
 	"os"
 	"slices"
@@ -24,6 +25,9 @@ const retransmitAfter = 200 * time.Millisecond
 // handshakeTimeout is that of package trust.
 const handshakeTimeout = 5 * time.Second
 
+// acceptQueueMax is Linux's default. Further connects wait for room.
+const acceptQueueMax = 4096
+
 type tcpAddr string
 
 func (tcpAddr) Network() string  { return "tcp" }
@@ -37,10 +41,12 @@ type tcpListener struct {
 	end      context.CancelFunc
 }
 
-func (i *incarnation) listenTCP() *tcpListener {
+// listenTCP opens the peer port. See ClusterConfig.Cores.
+func (i *incarnation) listenTCP(cores int) *tcpListener {
 	i.host.w.mu.Lock()
 	defer i.host.w.mu.Unlock()
-	i.listener = &tcpListener{addr: tcpAddr(i.host.addr), accepted: make(chan net.Conn)}
+	i.cpu = newCPU(i.ctx, cores)
+	i.listener = &tcpListener{addr: tcpAddr(i.host.addr), accepted: make(chan net.Conn, acceptQueueMax)}
 	i.listener.life, i.listener.end = context.WithCancel(i.ctx)
 	return i.listener
 }
@@ -83,6 +89,8 @@ func (i *incarnation) connectTCP(ctx context.Context, addr string) (net.Conn, er
 		return here, nil
 	case <-listener.life.Done():
 		return nil, syscall.ECONNRESET
+	case <-ctx.Done():
+		return nil, &net.OpError{Op: "dial", Err: ctx.Err()}
 	}
 }
 
@@ -114,11 +122,6 @@ func withHandshake(connect link.DialFunc) link.DialFunc {
 		}
 		return conn, nil
 	}
-}
-
-func acceptHandshake(conn net.Conn) (net.Conn, error) {
-	_, err := io.CopyN(conn, conn, 1)
-	return conn, err
 }
 
 // tcpConn is one end of a connection. Its writes never block.
@@ -167,7 +170,8 @@ func (c *tcpConn) send(bytes []byte) {
 	from := c.inc.host
 	from.w.mu.Lock()
 	delay, _ := from.w.Net.plan(from, c.peer.inc.host)
-	unsent := from.silent || c.inc.down && len(bytes) > 0 || c.forgets != forgetsBetween(from, c.peer.inc.host)
+	unsent := from.silent || c.inc.down && len(bytes) > 0 || c.forgets != forgetsBetween(from, c.peer.inc.host) ||
+		c.inc.cpu.isFrozen()
 	from.w.mu.Unlock()
 	if !unsent {
 		c.peer.change(func() { c.peer.incoming = append(c.peer.incoming, segment{bytes, time.Now().Add(delay)}) })
@@ -191,14 +195,21 @@ func (c *tcpConn) Read(p []byte) (int, error) {
 	for {
 		n, wait, err := c.tryRead(p)
 		if wait == 0 {
+			c.inc.cpu.work(0) // so Raft's messages wait behind a crowd too
 			return n, err
+		}
+		var due <-chan time.Time
+		if wait != untilWoken { // thousands of idle timers would slow the simulation down
+			due = time.After(wait)
 		}
 		select {
 		case <-c.wake:
-		case <-time.After(wait):
+		case <-due:
 		}
 	}
 }
+
+const untilWoken time.Duration = math.MaxInt64
 
 // tryRead returns the result of Read, or how long to wait before the next try.
 func (c *tcpConn) tryRead(p []byte) (n int, wait time.Duration, err error) {
@@ -208,7 +219,7 @@ func (c *tcpConn) tryRead(p []byte) (n int, wait time.Duration, err error) {
 	w.mu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	left := time.Hour
+	left := untilWoken
 	if !c.deadline.IsZero() {
 		left = time.Until(c.deadline)
 	}
@@ -217,7 +228,7 @@ func (c *tcpConn) tryRead(p []byte) (n int, wait time.Duration, err error) {
 		return 0, 0, net.ErrClosed
 	case left <= 0:
 		return 0, 0, os.ErrDeadlineExceeded
-	case len(c.incoming) == 0:
+	case len(c.incoming) == 0, c.inc.cpu.isFrozen():
 		return 0, left, nil
 	case cut:
 		return 0, min(left, retransmitAfter), nil
@@ -247,7 +258,11 @@ func (c *tcpConn) SetReadDeadline(t time.Time) error {
 	return nil
 }
 
-func (c *tcpConn) SetDeadline(t time.Time) error    { return c.SetReadDeadline(t) }
-func (c *tcpConn) SetWriteDeadline(time.Time) error { return nil }
-func (c *tcpConn) LocalAddr() net.Addr              { return tcpAddr(c.inc.host.Name) }
-func (c *tcpConn) RemoteAddr() net.Addr             { return c.peer.LocalAddr() }
+func (c *tcpConn) SetWriteDeadline(time.Time) error {
+	_, err := c.Write(nil)
+	return err
+}
+
+func (c *tcpConn) SetDeadline(t time.Time) error { return c.SetReadDeadline(t) }
+func (c *tcpConn) LocalAddr() net.Addr           { return tcpAddr(c.inc.host.Name) }
+func (c *tcpConn) RemoteAddr() net.Addr          { return c.peer.LocalAddr() }

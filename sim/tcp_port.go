@@ -31,10 +31,11 @@ func (m *Member) newAgent(inc *incarnation, cfg agent.Config) (*agent.Agent, err
 	if err != nil {
 		return nil, err
 	}
-	mux = link.NewMux(inc.listenTCP(), a.ServerID(), acceptHandshake)
+	listener := inc.listenTCP(m.c.cfg.Cores)
+	mux = link.NewMux(listener, a.ServerID(), inc.cpu.acceptHandshake)
 	mux.Relay(a.RelaysTo, connect)
 	m.c.W.spawn(func() { _ = mux.Run(inc.ctx) })
-	m.c.W.spawn(func() { _ = link.Serve(inc.ctx, mux.Links(), a) })
+	m.c.W.spawn(func() { _ = link.Serve(inc.ctx, mux.Links(), charged{a, inc.cpu}) })
 	return a, nil
 }
 
