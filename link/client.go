@@ -49,18 +49,18 @@ var _ Network = (*Client)(nil)
 func NewClient(dial DialFunc) *Client {
 	c := &Client{dial: dial, links: map[*upConn]struct{}{}}
 	c.life, c.end = context.WithCancel(context.Background())
-	c.peers = newPeers(c.connect)
+	c.peers = newPeers(connect, dial)
 	return c
 }
 
-func (c *Client) connect(path string) (*grpc.ClientConn, error) {
+func connect(path string, dial DialFunc) (*grpc.ClientConn, error) {
 	addr, relay := SplitDetour(path)
 	params := redial
 	if relay != "" {
 		params = detourRedial
 	}
 	return grpc.NewClient("passthrough:///"+addr,
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return c.dial(ctx, path) }),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return dial(ctx, path) }),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // dial secures the connections
 		grpc.WithConnectParams(params),
 		grpc.WithKeepaliveParams(clientKeepalive),
@@ -208,7 +208,7 @@ func (c *Client) connectLink(addr string) (conn *grpc.ClientConn, pooled *peer, 
 	if p := c.peers.acquireFresh(addr); p != nil {
 		return p.conn, p, func() { c.peers.release(p) }, nil
 	}
-	conn, err = c.connect(addr)
+	conn, err = connect(addr, c.dial)
 	return conn, nil, func() { _ = conn.Close() }, err
 }
 

@@ -75,6 +75,9 @@ var detourRedial = grpc.ConnectParams{
 
 const retryDetourEvery = time.Second
 
+// retryRefusedAfter is how long questions fail at once after a refused connection.
+const retryRefusedAfter = 200 * time.Millisecond
+
 var clientKeepalive = keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout, PermitWithoutStream: true}
 
 var serverKeepalive = keepalive.ServerParameters{Time: pingAfter, Timeout: pingTimeout}

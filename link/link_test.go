@@ -113,7 +113,7 @@ func TestGreetingIsFirst(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, n *testNet, client *Client) {
 				defer n.serving(t, "a", &handler{})()
-				cc, err := client.connect("a")
+				cc, err := connect("a", client.dial)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -1,10 +1,13 @@
 package link
 
 import (
+	"context"
 	"errors"
 	"maps"
+	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"google.golang.org/grpc"
@@ -18,7 +21,8 @@ var ErrBusy = errors.New("too many peers have requests in flight: the connection
 // peers is the connection pool for Ask, with one gRPC client for each address and LRU eviction.
 // A client has three goroutines even without a connection, so it is closed after idleTimeout.
 type peers struct {
-	connect func(addr string) (*grpc.ClientConn, error)
+	connect connectFunc
+	dial    DialFunc
 
 	// mu guards the fields below, and all fields of every peer that are not atomic.
 	mu     sync.Mutex
@@ -32,16 +36,20 @@ type peers struct {
 	uses     uint64 // counts the calls of acquire
 }
 
+// connectFunc makes a gRPC client for an address. The client calls dial for each of its connections.
+type connectFunc func(addr string, dial DialFunc) (*grpc.ClientConn, error)
+
 type peer struct {
 	addr    string
 	conn    *grpc.ClientConn
 	created time.Time
 	// answers counts the questions that were answered on this connection.
 	answers    atomic.Uint64
-	answeredAt atomic.Int64 // the time of the last answer, counted from created
-	idle       *time.Timer  // closes the peer; it runs while no call is in flight
-	questions  int          // calls in flight
-	lastUse    uint64       // the value of peers.uses at the last acquire, for LRU
+	answeredAt atomic.Int64              // the time of the last answer, counted from created
+	refusedAt  atomic.Pointer[time.Time] // see dialUntilRefused
+	idle       *time.Timer               // closes the peer; it runs while no call is in flight
+	questions  int                       // calls in flight
+	lastUse    uint64                    // the value of peers.uses at the last acquire, for LRU
 }
 
 func (p *peer) answered() {
@@ -49,8 +57,25 @@ func (p *peer) answered() {
 	p.answeredAt.Store(int64(time.Since(p.created)))
 }
 
-func newPeers(connect func(string) (*grpc.ClientConn, error)) *peers {
-	return &peers{connect: connect, known: map[string]*peer{}, retired: map[*peer]bool{}, replaced: map[string]time.Time{}}
+// dialUntilRefused keeps gRPC from dialling again after a refusal, and leaves that to the next question. Otherwise
+// every agent would redial a dead server for idleTimeout, and greet it with a needless handshake when it returns.
+// After a timeout gRPC goes on, so that questions to a silent host fail at once.
+func (p *peer) dialUntilRefused(dial DialFunc) DialFunc {
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		if p.refusedAt.Load() != nil {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		conn, err := dial(ctx, addr)
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			p.refusedAt.Store(new(time.Now()))
+		}
+		return conn, err
+	}
+}
+
+func newPeers(connect connectFunc, dial DialFunc) *peers {
+	return &peers{connect: connect, dial: dial, known: map[string]*peer{}, retired: map[*peer]bool{}, replaced: map[string]time.Time{}}
 }
 
 // acquire returns the peer for an address. The caller must give it back with release.
@@ -67,7 +92,7 @@ func (ps *peers) acquire(addr string) (*peer, error) {
 		return nil, ErrClosed
 	}
 	p := ps.known[addr]
-	if p != nil && p.isDetourToRetry() {
+	if p != nil && p.isToRetry() {
 		unused, p = p, nil
 		delete(ps.known, addr)
 	}
@@ -78,11 +103,12 @@ func (ps *peers) acquire(addr string) (*peer, error) {
 			}
 			delete(ps.known, unused.addr)
 		}
-		conn, err := ps.connect(addr)
+		p = &peer{addr: addr, created: time.Now()}
+		conn, err := ps.connect(addr, p.dialUntilRefused(ps.dial))
 		if err != nil {
 			return nil, err
 		}
-		p = &peer{addr: addr, conn: conn, created: time.Now()}
+		p.conn = conn
 		p.idle = time.AfterFunc(idleTimeout, func() { ps.closeIdle(p) })
 		ps.known[addr] = p
 	}
@@ -93,9 +119,14 @@ func (ps *peers) acquire(addr string) (*peer, error) {
 	return p, nil
 }
 
-// isDetourToRetry reports whether p is a detour that has failed, and may be dialled again. See detourRedial.
-func (p *peer) isDetourToRetry() bool {
-	return IsDetour(p.addr) && p.conn.GetState() == connectivity.TransientFailure && time.Since(p.created) >= retryDetourEvery
+// isToRetry reports whether p has failed in a way after which only a question dials again, and whether that is
+// due. See dialUntilRefused and detourRedial.
+func (p *peer) isToRetry() bool {
+	if IsDetour(p.addr) {
+		return p.conn.GetState() == connectivity.TransientFailure && time.Since(p.created) >= retryDetourEvery
+	}
+	refused := p.refusedAt.Load()
+	return refused != nil && time.Since(*refused) >= retryRefusedAfter
 }
 
 // acquireFresh is like acquire, but returns nil unless the connection has just carried an answer.

@@ -19,7 +19,7 @@ func (c *Client) Snapshot(ctx context.Context, addr string, q *linkpb.SnapshotRe
 		return fmt.Errorf("snapshot from %s: %w", addr, ErrClosed)
 	}
 	defer c.calls.Done()
-	conn, err := c.connect(addr)
+	conn, err := connect(addr, c.dial)
 	if err != nil {
 		return fmt.Errorf("snapshot from %s: %w", addr, err)
 	}
