@@ -22,7 +22,9 @@ func (v routeView) Agents() []route.Agent {
 	members := v.gossip.Members()
 	agents := make([]route.Agent, len(members))
 	for i, m := range members {
-		agents[i] = route.Agent{Address: m.Address, ServerID: m.ServerID, ClusterID: m.ClusterID, Forwarder: m.Forwarder, NoRaft: m.NoRaft}
+		agents[i] = route.Agent{
+			Address: m.Address, ServerID: m.ServerID, ClusterID: m.ClusterID, Forwarder: m.Forwarder, NoRaft: m.NoRaft, Dead: m.Dead,
+		}
 	}
 	return agents
 }

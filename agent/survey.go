@@ -35,7 +35,7 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	var causes []string
 	leaderless := a.ClusterID() != "" && a.Reach() != api.Reason_REASON_OK
 	if leaderless {
-		causes, obstacle = a.askVoters(ctx, members, leader != "")
+		causes, obstacle = a.surveyWithoutLeader(ctx, members, leader != "")
 	} else {
 		causes, obstacle = append(a.detourOutlook(), a.blockedPorts(members)...), a.diskObstacle(members, a.router.Leader().ServerID)
 	}
@@ -131,6 +131,20 @@ const (
 	checkGossipPort = "; if this persists, check the firewall (UDP and TCP, the gossip port)" + checkPath
 	checkPath       = ", and look for lost packets or a full link"
 )
+
+// surveyWithoutLeader is askVoters, except in the first seconds of a large cluster's failover. Then it adds no
+// connection to those of the router, because the probes of thousands of hosts would delay the election.
+func (a *Agent) surveyWithoutLeader(ctx context.Context, members *linkpb.MembersAnswer, linked bool) (causes []string, obstacle string) {
+	informant, only := a.router.Informant()
+	if !only {
+		return a.askVoters(ctx, members, linked)
+	}
+	if len(members.Servers) == 0 {
+		theirs, _ := a.askMembers(ctx, informant) // after an error, the status lists no members
+		members.Servers = theirs.GetServers()
+	}
+	return nil, ""
+}
 
 // askVoters asks every possible voter who the leader is, and sets Silent on members that do not
 // answer. It takes the member list from the newest log, because this agent's may be missing or out of date.

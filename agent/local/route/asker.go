@@ -50,6 +50,7 @@ type path struct {
 type reply struct {
 	*linkpb.Answer
 	sent, arrived time.Time
+	refused       bool // the question failed before its timeout
 }
 
 func newAsker(send func(context.Context, string) (*linkpb.Answer, error)) *asker {
@@ -77,7 +78,7 @@ func (a *asker) await(ctx context.Context, address string, wait time.Duration) r
 		asking, cancel := context.WithTimeout(a.life, timeout)
 		defer cancel()
 		answer, err := a.send(asking, address)
-		r := reply{answer, sent, time.Now()}
+		r := reply{answer, sent, time.Now(), err != nil && !errors.Is(err, context.DeadlineExceeded)}
 		a.record(p, r, err)
 		prompt <- r
 	})

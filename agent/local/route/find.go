@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -41,11 +42,15 @@ type poll struct {
 	// voters is the highest number of voters that any of them reported, 0 if none did.
 	// asked is how many agents were asked.
 	answered, voters, asked int
-	// named is the leader's address according to other agents. failed lists the addresses that did
-	// not answer. noLink is true if the leader answered the poll, but connecting to it failed.
-	named  string
-	failed []string
+	// named is the leader according to other agents. Its address is empty if they know none in that term.
+	named target
+	// failed lists the addresses that did not answer. useless lists those that refused the question, or
+	// have no Raft server.
+	failed, useless []string
+	// noLink is true if the leader answered the poll, but connecting to it failed.
 	noLink bool
+	// partial is true if only the informant was polled, so answered says nothing about the quorum.
+	partial bool
 }
 
 // search is the routing goroutine's state, which persists across reconnects.
@@ -80,6 +85,10 @@ type search struct {
 // count, because it may have dropped dead voters.
 func (s *search) ask(ctx context.Context) *poll {
 	s.voters = max(s.voters, int(s.cfg.Raft.Term().GetVoters()))
+	if p := s.askInformant(ctx, 0); p != nil {
+		s.voters = cmp.Or(p.voters, s.voters)
+		return p
+	}
 	others := 0
 	if s.silent >= roundsWithoutQuorum {
 		others = othersAsked
@@ -88,7 +97,7 @@ func (s *search) ask(ctx context.Context) *poll {
 	if p.voters != 0 {
 		s.voters = p.voters
 	}
-	if p.leader.address == "" && (others > 0 || p.named == s.cfg.Address) {
+	if p.leader.address == "" && (others > 0 || p.named.address == s.cfg.Address) {
 		s.checkOwnAddress(ctx)
 	}
 	return p
@@ -102,7 +111,7 @@ func (s *search) reportNoLeader(p *poll) {
 	if voters == 0 {
 		voters = p.asked // this agent has just started
 	}
-	if p.answered >= voters/2+1 {
+	if p.partial || p.answered >= voters/2+1 {
 		s.silent = 0
 	} else {
 		s.silent++
@@ -151,11 +160,10 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 	for _, to := range addresses {
 		ask(to)
 	}
-	p := &poll{asked: len(asked)}
+	p := &poll{asked: len(asked), named: target{term: above}}
 	if voters == 0 {
 		voters = p.asked
 	}
-	named := target{term: above}      // the leader that others name, with the highest term
 	answered := make(map[string]bool) // by server id: one server may answer at two addresses
 	for received := 0; received < len(asked); received++ {
 		x := <-answers
@@ -163,6 +171,9 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 			p.failed = append(p.failed, x.at)
 		}
 		term := x.GetTerm()
+		if x.refused || x.Answer != nil && !term.GetMember() {
+			p.useless = append(p.useless, x.at)
+		}
 		if !term.GetMember() || answered[x.ServerId] {
 			continue
 		}
@@ -178,10 +189,9 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 		switch {
 		case claims && term.Term > above && term.Term >= p.leader.term:
 			p.leader = target{x.at, term.Term}
-		case term.Term > named.term || term.Term == named.term && term.Term > above && named.address == "":
-			named = target{term.LeaderAddress, term.Term}
-			p.named = named.address
-			ask(named.address)
+		case term.Term > p.named.term || term.Term == p.named.term && term.Term > above && p.named.address == "":
+			p.named = target{term.LeaderAddress, term.Term}
+			ask(p.named.address)
 		}
 		if p.leader.address != "" && p.answered >= voters/2+1 {
 			break

@@ -81,7 +81,7 @@ func (s *search) serveLink(ctx context.Context, to target) error {
 		})
 	}
 	s.cfg.Parts.LinkUp(&uplink.Link{Sender: out, LeaderID: welcome.ServerId, Hops: hops})
-	s.receive(conn, out)
+	s.receive(conn, out, leader)
 	s.cfg.Parts.LinkDown()
 	if ctx.Err() == nil {
 		s.cfg.Raft.LeaderLost(welcome.ServerId, address)
@@ -106,11 +106,12 @@ func (s *search) serveLink(ctx context.Context, to target) error {
 }
 
 // receive passes on the leader's frames until the link ends.
-func (s *search) receive(conn link.UpConn, out *sender) {
+func (s *search) receive(conn link.UpConn, out *sender, leader Leader) {
 	for frames, err := conn.Recv(); err == nil; frames, err = conn.Recv() {
 		beat := out.received(frames)
 		s.cfg.Parts.Receive(frames)
 		if beat {
+			s.informant.served(leader)
 			signal(out.beats)
 		}
 	}

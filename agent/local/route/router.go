@@ -19,11 +19,14 @@ import (
 
 // The backoff doubles from backoffMin to backoffMax, with a jitter of 50%. For each agent in
 // gossip, backoffMax grows by backoffPerAgent and backoffMin by a tenth of that, so the load on the
-// voters does not grow with the cluster.
+// voters does not grow with the cluster. A poll of one informant costs them a fraction of that.
 const (
 	backoffMin      = 10 * time.Millisecond
 	backoffMax      = 100 * time.Millisecond
 	backoffPerAgent = time.Millisecond
+	informantShare  = 5
+	// shareMax limits what the agents add, because a longer pause would use up a lease.
+	shareMax = time.Second
 )
 
 // The polls themselves may be what overloads the voters. So if this host has no sessions or locks,
@@ -75,7 +78,7 @@ type Gossip interface {
 // runs no Raft server now.
 type Agent struct {
 	Address, ServerID, ClusterID string
-	Forwarder, NoRaft            bool
+	Forwarder, NoRaft, Dead      bool
 }
 
 // Raft is this agent's own Raft server, which may not be running.
@@ -109,6 +112,7 @@ type Router struct {
 	// addressTaken is true if another agent answers at this one's address. See IsOwn.
 	addressTaken atomic.Bool
 	newRelays    *rate.Limiter // see relayEvery
+	informant    informant
 
 	mu     sync.Mutex // guards the rest
 	leader Leader     // zero: there is no link
@@ -211,7 +215,10 @@ func (r *Router) Run(ctx context.Context) error {
 // retryDelay returns the jittered backoff after this many failed attempts (see backoffMin).
 func (r *Router) retryDelay(tries int) time.Duration {
 	share := time.Duration(len(r.cfg.Gossip.Agents())) * backoffPerAgent
-	d := min((backoffMin+share/10)<<min(tries, 10), backoffMax+share)
+	if r.informant.isAsked() {
+		share /= informantShare
+	}
+	d := min((backoffMin+share/10)<<min(tries, 10), backoffMax+min(share, shareMax))
 	if tries > slowAfter && !r.cfg.InUse() {
 		d += min(share*time.Duration(min(tries-slowAfter, slowSteps)), slowdownMax)
 	}

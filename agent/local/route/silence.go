@@ -33,9 +33,11 @@ func (s *search) awaitSuccessor(ctx context.Context, out *sender) (next target) 
 			continue
 		}
 		signal(out.suspected)
-		wait := s.retryDelay(slowAfter)
-		next = s.findLeader(ctx, s.SomeVoters(), 1, s.term).leader
-		due = time.After(wait)
+		p := s.askInformant(ctx, s.term)
+		if p == nil {
+			p = s.findLeader(ctx, s.SomeVoters(), 1, s.term)
+		}
+		next, due = p.leader, time.After(s.retryDelay(slowAfter))
 	}
 	return next
 }

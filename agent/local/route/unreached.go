@@ -36,8 +36,8 @@ func (s *search) noteUnreached(what string) {
 // failure describes the addresses that failed in a poll that led to no link, or returns "".
 func (p *poll) failure(quorum bool) string {
 	at := p.leader.address
-	if at == "" && slices.Contains(p.failed, p.named) {
-		at = p.named
+	if at == "" && slices.Contains(p.failed, p.named.address) {
+		at = p.named.address
 	}
 	switch {
 	case at != "" && (p.leader.address == "" || p.noLink):
