@@ -32,7 +32,7 @@ func FuzzMux(f *testing.F) {
 		m := NewMux(&brokenListener{}, "s", nil)
 		_, _ = m.Raft(RaftLibrary), m.Raft(RaftAppends) // a server runs
 		conn := &silence{said: bytes.NewReader(said)}
-		m.route(t.Context(), conn)
+		m.route(t.Context(), conn, func() {})
 		want, rest := m.links, said
 		if len(said) < len(RaftLibrary) {
 			want = nil

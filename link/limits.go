@@ -47,8 +47,6 @@ const (
 	// helloTimeout is how long a new connection may take to identify itself as Raft or gRPC, and
 	// how long an agent may take to send its hello.
 	helloTimeout = 5 * time.Second
-	// undecidedMax is the maximum number of connections whose protocol is not known yet.
-	undecidedMax = 128
 	// backlogMax limits, for each protocol, the identified connections that wait for Accept.
 	backlogMax = 64
 

@@ -77,15 +77,15 @@ func readName(conn io.Reader) (string, error) {
 
 // Mux shares one listener between Raft, gRPC and detours. It authenticates the peer, and then routes the
 // connection by its first four bytes. It closes connections that time out before that, and Raft
-// connections meant for another server. If too many connections are still unidentified, it closes
-// the oldest, so that idle connections cannot lock out real peers.
+// connections meant for another server. An undecided.Gate limits the connections that are still
+// unidentified.
 type Mux struct {
-	listener  net.Listener
-	server    string
-	secure    func(net.Conn) (net.Conn, error)
-	links     *protocolListener
-	undecided *undecided.Conns
-	relay     *relay // nil: it relays nothing
+	listener net.Listener
+	server   string
+	secure   func(net.Conn) (net.Conn, error)
+	links    *protocolListener
+	gate     *undecided.Gate
+	relay    *relay // nil: it relays nothing
 
 	mu    sync.Mutex                     // guards the rest
 	raft  map[Protocol]*protocolListener // the current listener for each Raft protocol
@@ -103,7 +103,7 @@ func NewMux(listener net.Listener, server string, secure func(net.Conn) (net.Con
 		secure = func(conn net.Conn) (net.Conn, error) { return conn, nil }
 	}
 	m := &Mux{
-		listener: listener, server: server, secure: secure, undecided: undecided.New(undecidedMax),
+		listener: listener, server: server, secure: secure, gate: undecided.NewGate(0),
 		links: newProtocolListener(listener.Addr()), raft: make(map[Protocol]*protocolListener),
 	}
 	// Register both protocols. Their listeners stay closed until a Raft server starts.
@@ -111,6 +111,9 @@ func NewMux(listener net.Listener, server string, secure func(net.Conn) (net.Con
 	_ = m.Raft(RaftAppends).Close()
 	return m
 }
+
+// UseGate replaces the Mux's own Gate, which knows no limit of descriptors. Call it before Run.
+func (m *Mux) UseGate(gate *undecided.Gate) { m.gate = gate }
 
 // Raft returns a new listener for the connections that DialRaft made with a protocol. The protocol
 // and the server id have already been read from them. The Raft server takes new listeners each time
@@ -149,7 +152,6 @@ func (m *Mux) Run(ctx context.Context) error {
 	running.Go(func() {
 		<-ctx.Done()
 		_ = m.listener.Close()
-		m.undecided.Close()
 	})
 	err := m.accept(ctx, &running)
 	if ctx.Err() != nil {
@@ -168,16 +170,11 @@ func (m *Mux) Run(ctx context.Context) error {
 }
 
 func (m *Mux) accept(ctx context.Context, running *sync.WaitGroup) error {
-	for {
-		conn, err := accept(ctx, m.listener)
-		if err != nil {
-			return fmt.Errorf("accept a connection on the peer port: %w", err)
-		}
-		if !m.undecided.Add(conn) {
-			return nil
-		}
-		running.Go(func() { m.route(ctx, conn) })
-	}
+	next := func() (net.Conn, error) { return accept(ctx, m.listener) }
+	err := m.gate.Admit(ctx, next, func(h *undecided.Handshake) {
+		running.Go(func() { m.route(ctx, h, h.Done) })
+	})
+	return fmt.Errorf("accept a connection on the peer port: %w", err)
 }
 
 // accept returns the next connection. After a temporary error it backs off, because a lack of file
@@ -203,10 +200,11 @@ func wait(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-func (m *Mux) route(ctx context.Context, raw net.Conn) {
+// route identifies a connection, calls decided, and passes the connection on or closes it.
+func (m *Mux) route(ctx context.Context, raw net.Conn, decided func()) {
 	_ = raw.SetDeadline(time.Now().Add(helloTimeout))
 	conn, first, err := m.identify(raw)
-	m.undecided.Remove(raw)
+	decided()
 	if err == nil {
 		err = conn.SetDeadline(time.Time{})
 	}

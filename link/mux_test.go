@@ -13,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/undecided"
 )
 
 // muxed runs a Mux at address "a" of n. stop ends the Mux and waits until it has ended.
@@ -106,21 +108,28 @@ func TestMuxServesBoth(t *testing.T) {
 	})
 }
 
-// TestMuxCrowd: if there are too many silent connections, the oldest one is closed, and a
+// TestMuxCrowd: if silent connections have all slots, the oldest one is closed once it is stalled, and a
 // connection that sends its first bytes is served.
 func TestMuxCrowd(t *testing.T) {
 	bubble(t, func(t *testing.T, n *testNet, _ *Client) {
-		m, stop := n.muxed(t)
-		defer stop()
+		const slots = 8
+		m := NewMux(n.listen("a"), "s", nil)
+		m.UseGate(undecided.NewGate(4 * slots))
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { _ = m.Run(ctx) })
+		defer running.Wait()
+		defer cancel()
 		half := m.Raft(RaftLibrary)
+		began := time.Now()
 		var crowd []net.Conn
-		for range undecidedMax + 2 {
+		for range slots {
 			conn, err := n.dial(t.Context(), "a")
 			if err != nil {
 				t.Fatal(err)
 			}
 			crowd = append(crowd, conn)
-			synctest.Wait()
+			time.Sleep(time.Millisecond)
 		}
 		if _, err := DialRaft(t.Context(), n.dial, RaftLibrary, "a", "s"); err != nil {
 			t.Fatal(err)
@@ -129,14 +138,11 @@ func TestMuxCrowd(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		began := time.Now()
-		for i, c := range crowd[:3] {
-			if !closedByPeer(c) || time.Since(began) != 0 {
-				t.Errorf("number %d went after %v", i, time.Since(began))
-			}
+		if !closedByPeer(crowd[0]) || time.Since(began) > time.Second {
+			t.Errorf("the oldest went after %v", time.Since(began))
 		}
-		if !closedByPeer(crowd[3]) || time.Since(began) != helloTimeout {
-			t.Errorf("the others went after %v", time.Since(began))
+		if !closedByPeer(crowd[1]) || time.Since(began) != helloTimeout+time.Millisecond {
+			t.Errorf("the next went after %v", time.Since(began))
 		}
 		_ = conn.Close()
 	})

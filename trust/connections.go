@@ -38,6 +38,13 @@ const (
 // TLS alert certificate_required.
 var keyRequired = []byte{recordAlert, 3, 3, 0, 2, 2, 116}
 
+// keyMissing is the answer of an agent without a key to a dialer that uses TLS. Anything will do that is not
+// a TLS record.
+var keyMissing = []byte("this agent has no key\n")
+
+// errReset means that the peer has reset the connection, as its port does with handshakes that it cannot serve.
+var errReset = errors.New("the peer has reset the connection during the handshake: it is overloaded or stopping")
+
 // ErrForeign means that the peer answered, but failed authentication: for example, the two sides
 // have no common key, or only one side has a key. The error's text gives the cause and the fix, but
 // not the address.
@@ -66,7 +73,7 @@ func (g *Guard) Dial(ctx context.Context, addr string, dial func(context.Context
 	conn, err := dial(ctx, addr)
 	if err == nil && len(credentials) > 0 {
 		conn, err = g.proveTo(ctx, conn, credentials)
-		if g.plaintext && errors.Is(err, ErrForeign) {
+		if g.plaintext && (errors.Is(err, ErrForeign) || errors.Is(err, errReset)) { // 0.1.0 may reset
 			conn, err = dial(ctx, addr)
 		}
 	}
@@ -85,8 +92,17 @@ func (g *Guard) proveTo(ctx context.Context, conn net.Conn, credentials []creden
 		return proved, nil
 	}
 	_ = conn.Close()
-	if errors.As(err, new(tls.RecordHeaderError)) || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
-		return nil, foreignError("the peer has no key, or is not an agent: copy the key file to that host, and start its agent with --key-file" + unlessForeign)
+	const addKey = "copy the key file to that host, and start its agent with --key-file" + unlessForeign
+	switch {
+	case errors.As(err, new(tls.RecordHeaderError)):
+		return nil, foreignError("the peer has no key, or is not an agent: " + addKey)
+	case errors.Is(err, io.EOF):
+		// Up to 0.11.0, this is all that an agent without a key answers. It must count as foreign, or this
+		// agent could start a second cluster beside it.
+		return nil, foreignError("the peer has closed the connection during the handshake: it may be overloaded " +
+			"or stopping; if its log says that it lacks a key, " + addKey)
+	case errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE):
+		return nil, errReset
 	}
 	return nil, err
 }
@@ -131,6 +147,7 @@ func (g *Guard) accept(conn net.Conn) (net.Conn, error) {
 		peeked.left = -1
 		return proved, nil
 	case first[0] == recordHandshake:
+		_, _ = conn.Write(keyMissing)
 		return nil, foreignError("the peer has a key, and this agent has none: copy the key file to this host, and start this agent with --key-file" + unlessForeign)
 	case !g.plaintext:
 		_, _ = conn.Write(keyRequired)

@@ -109,16 +109,16 @@ func (c Config) withDefaults() Config {
 		c.HTTP = http.HandlerFunc(notImplemented)
 	}
 	if c.Connections == 0 {
-		c.Connections = min(ConnectionsDefault, descriptorsMax()/4)
+		c.Connections = min(ConnectionsDefault, DescriptorsMax()/4)
 	}
 	c.FirstBytesTimeout = cmp.Or(c.FirstBytesTimeout, FirstBytesTimeoutDefault)
 	c.StopTimeout = cmp.Or(c.StopTimeout, StopTimeoutDefault)
 	return c
 }
 
-// descriptorsMax is how many files this process may have open. A connection needs up to two: its
+// DescriptorsMax is how many files this process may have open. A connection needs up to two: its
 // socket and a pidfd.
-func descriptorsMax() int {
+func DescriptorsMax() int {
 	var files unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &files); err != nil {
 		return 1024

@@ -55,5 +55,5 @@ func (l *connections) shortage(err error) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return fmt.Errorf("the agent cannot take another connection: %w; it may open %d files (LimitNOFILE); %s", err, descriptorsMax(), l.culprit())
+	return fmt.Errorf("the agent cannot take another connection: %w; it may open %d files (LimitNOFILE); %s", err, DescriptorsMax(), l.culprit())
 }

@@ -29,6 +29,7 @@ import (
 	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/gossip"
 	"github.com/raftlock/raftlock/internal/mtu"
+	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/telemetry/key"
 	"github.com/raftlock/raftlock/trust"
@@ -190,6 +191,7 @@ func (d *Daemon) openAgent() error {
 		return err
 	}
 	address := d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port)
+	handshakes := undecided.NewGate(uds.DescriptorsMax())
 	if d.pool, err = d.newPool(address, incarnation); err != nil {
 		return err
 	}
@@ -198,6 +200,7 @@ func (d *Daemon) openAgent() error {
 		return err
 	}
 	d.mux = link.NewMux(d.peer, id, d.trust.Accept)
+	d.mux.UseGate(handshakes)
 	connect := link.WithConnectTimeout(connectTCP)
 	d.client = link.NewClient(link.WithDetours(connect, d.secured))
 	d.self = link.NewClient(func(context.Context, string) (net.Conn, error) { return d.mux.DialSelf() })
