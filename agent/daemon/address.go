@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"net/netip"
 	"os"
@@ -26,10 +25,6 @@ const (
 	// addressRetryInterval is the interval between checks while a start waits, and addressCheckInterval afterwards.
 	addressRetryInterval = 250 * time.Millisecond
 	addressCheckInterval = 2 * time.Second
-	// addressReturnTimeout is how long an agent that has started at a new address goes back to its former one,
-	// if that returns. The new one was then probably a floating address, which came before the host's own.
-	// Waiting at the start instead would cost the locks of a host whose address has really changed.
-	addressReturnTimeout = 10 * time.Minute
 )
 
 // bindFollowsHost reports whether Bind names an interface or a subnet. A tenant's sidecar ignores Bind.
@@ -95,59 +90,48 @@ func (d *Daemon) chooseAddress() error {
 	return nil
 }
 
-// rememberAddress stores the address, so that the next start can tell it from a floating one. If the address
-// has changed, it also stores the former one. After several changes in a row, that is the oldest.
-func (d *Daemon) rememberAddress() error {
-	last, former := d.opt.storedAddress(addressFile), d.opt.storedAddress(formerAddressFile)
-	if d.follows == "" || last.String() == d.opt.Bind {
-		return nil
-	}
-	var err error
-	if last.IsValid() && !former.IsValid() {
-		err = d.data.Save(formerAddressFile, []byte(last.String()))
-	}
-	if err == nil {
-		err = d.data.Save(addressFile, []byte(d.opt.Bind))
-	}
-	if err != nil {
-		d.log.Warn("cannot store this agent's address", "error", err) // a full disk must not prevent a start
-	} else if former.String() == d.opt.Bind {
-		d.forgetFormerAddress()
-	}
-	return nil
-}
-
-func (d *Daemon) forgetFormerAddress() {
-	if err := os.Remove(d.data.file(formerAddressFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		d.log.Warn("cannot forget this agent's former address", "error", err)
-	}
-}
-
 // watchAddress notices when this host loses the agent's address, or gets its former one back. If the settings
 // lead to another one, it returns ErrNewAddress. Otherwise the agent runs on, because its outgoing connections
 // still serve its applications.
 func (d *Daemon) watchAddress(ctx context.Context) error {
-	bind, advertised := d.opt.addresses()
+	bind, _ := d.opt.addresses()
 	if bind.IsLoopback() {
 		<-ctx.Done()
 		return nil
 	}
+	return d.followAddress(ctx, candidatesFor)
+}
+
+// followAddress is the loop of watchAddress. list returns the host's addresses that match an interface or subnet.
+func (d *Daemon) followAddress(ctx context.Context, list func(bind string) ([]netip.Addr, error)) error {
+	bind, advertised := d.opt.addresses()
 	advertisesOwn := !hostLacks(advertised) // and not that of a NAT
-	choice := addressChoice{follows: d.follows, current: bind, former: d.opt.storedAddress(formerAddressFile)}
-	settled := time.After(addressReturnTimeout)
+	former, left := d.opt.formerAddress()
+	choice := addressChoice{follows: d.follows, list: list, current: bind, former: former}
+	var settled <-chan time.Time
+	if former.IsValid() {
+		settled = time.After(left) // not by the file's age, because the clock is often set soon after a boot
+	}
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-settled:
 			choice.former = netip.Addr{}
-			d.forgetFormerAddress()
+			d.removeAddressFile(formerAddressFile)
 		case <-chore.After(addressCheckInterval):
 		}
+		wasLost := choice.lost
 		next, cure := choice.next()
+		if choice.lost != wasLost {
+			d.markAddressLost(choice.lost)
+		}
 		problem := ""
 		switch {
 		case next != bind:
+			if next == choice.former {
+				d.saveAddressFile(addressFile, next.String()) // the next start may find formerAddressFile too old
+			}
 			return fmt.Errorf("%w: --bind %s was %s, and is now %s", ErrNewAddress, d.follows, bind, next)
 		case hostLacks(bind):
 			problem = lostAddressText(bind, cure)
@@ -164,10 +148,14 @@ func (d *Daemon) watchAddress(ctx context.Context) error {
 // addressChoice decides whether a running agent moves to another address.
 type addressChoice struct {
 	follows string // see Daemon.follows
+	list    func(bind string) ([]netip.Addr, error)
 	current netip.Addr
 	former  netip.Addr // see addressReturnTimeout; the zero value if there is none
 	// beside has the candidates that the host last had together with current. They may be floating addresses.
 	beside []netip.Addr
+	// lost is set from when the host has other candidates instead of current, until current is back. Having none
+	// at all says nothing about current: the host may be shutting down.
+	lost bool
 }
 
 // next returns the address that the agent should have now. If that is the current one, cure says what to do
@@ -176,9 +164,12 @@ func (c *addressChoice) next() (_ netip.Addr, cure string) {
 	if c.follows == "" {
 		return c.current, "set --bind to the new address, or to an interface or subnet, and restart the agent"
 	}
-	candidates, err := candidatesFor(c.follows)
+	candidates, err := c.list(c.follows)
 	if err != nil {
 		return c.current, err.Error()
+	}
+	if len(candidates) > 0 {
+		c.lost = !slices.Contains(candidates, c.current)
 	}
 	switch next, err := onlyAddress(c.follows, candidates); {
 	case c.former != c.current && isUsable(c.former, candidates):

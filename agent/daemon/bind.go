@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -17,23 +15,19 @@ var errNoAddress = errors.New("matches no address of this host")
 // interfacesNamedMax is how many interfaces an error lists.
 const interfacesNamedMax = 8
 
-// Files in the data directory, each with one IP address.
-const (
-	// addressFile has the address that an interface or subnet in --bind last stood for.
-	addressFile = "address"
-	// formerAddressFile has the address that the agent had before, until addressReturnTimeout has passed.
-	formerAddressFile = "former-address"
-)
-
-// resolveBind returns the address that Bind stands for now. Among several, that is the agent's former
-// address if that has returned, and otherwise the one of the last start.
+// resolveBind returns the address that Bind stands for now.
 func (o Options) resolveBind() (netip.Addr, error) {
 	candidates, err := candidatesFor(o.Bind)
 	if err != nil {
 		return netip.Addr{}, err
 	}
+	return o.chooseAmong(candidates)
+}
+
+// chooseAmong prefers the agent's former address if that has returned in time, and then the one of the last start.
+func (o Options) chooseAmong(candidates []netip.Addr) (netip.Addr, error) {
 	if len(candidates) > 1 {
-		if former := o.storedAddress(formerAddressFile); isUsable(former, candidates) {
+		if former, _ := o.formerAddress(); isUsable(former, candidates) {
 			return former, nil
 		}
 		if last := o.storedAddress(addressFile); slices.Contains(candidates, last) {
@@ -46,13 +40,6 @@ func (o Options) resolveBind() (netip.Addr, error) {
 // isUsable reports whether ip is among the candidates, and the agent can listen on it.
 func isUsable(ip netip.Addr, candidates []netip.Addr) bool {
 	return slices.Contains(candidates, ip) && !hostLacks(ip)
-}
-
-// storedAddress returns the zero value if the file has no address.
-func (o Options) storedAddress(file string) netip.Addr {
-	text, _ := os.ReadFile(filepath.Join(o.DataDir, file))
-	ip, _ := netip.ParseAddr(string(text))
-	return ip
 }
 
 // candidatesFor returns the addresses that match an IP address, a subnet or the name of an interface.

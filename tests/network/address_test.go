@@ -252,6 +252,19 @@ func TestAgentReturnsFromAFloatingAddress(t *testing.T) {
 	h.grants()
 }
 
+// The host is renumbered, and its old address becomes the floating one.
+func TestAgentDoesNotReturnToAnAddressThatItSawGo(t *testing.T) {
+	h := newLab(t).host(1)
+	h.start("--expect=1", "--bind=eth0")
+	h.grants()
+	h.move(11)
+	h.sees("10.77.0.11:7950")
+	h.sh("ip address add 10.77.0.1/32 dev eth0")
+	h.agent.Restart(t)
+	h.sees("10.77.0.11:7950")
+	h.grants()
+}
+
 func TestStatusNamesAStaleAdvertise(t *testing.T) {
 	l := newLab(t)
 	h, other := l.host(1), l.host(2)
