@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftlock/raftlock/internal/chore"
@@ -27,6 +28,9 @@ const (
 	votersAge = 30 * time.Second
 	// searchInterval is the interval between attempts to rejoin through the saved addresses.
 	searchInterval = 2 * time.Second
+	// firstJoinTime is how long the first join of such an attempt runs alone. Each join transfers the list of all
+	// agents, and the first usually makes the others needless.
+	firstJoinTime = 500 * time.Millisecond
 )
 
 // PeersConfig is what NewPeers needs. All fields are required.
@@ -244,7 +248,8 @@ func (p *Peers) Search(ctx context.Context) error {
 			seen, changed = leader, p.cfg.Gossip.Changed()
 			if !p.sees(leader) {
 				seen = ""
-				Each(p.list(), func(r remembered) bool { return p.join(ctx, r) })
+				var joining atomic.Bool
+				Each(p.list(), func(r remembered) bool { return p.join(ctx, r, &joining) })
 			}
 		}
 		select {
@@ -259,11 +264,16 @@ func (p *Peers) sees(leader string) bool {
 	return leader == p.cfg.ServerID || leader != "" && slices.ContainsFunc(p.living(), func(m Member) bool { return m.ServerID == leader })
 }
 
+func (p *Peers) showsAlive(r remembered) bool {
+	return slices.ContainsFunc(p.cfg.Gossip.Members(), func(m Member) bool { return !m.Dead && m.GossipAddress == r.Gossip })
+}
+
 // join joins a saved agent's gossip pool, and reports whether it did. It checks the agent's
 // cluster id first, because another cluster with the same key may have reused the address. Gossip
-// would merge the two pools permanently, and new hosts would join neither cluster.
-func (p *Peers) join(ctx context.Context, r remembered) bool {
-	if slices.ContainsFunc(p.cfg.Gossip.Members(), func(m Member) bool { return !m.Dead && m.GossipAddress == r.Gossip }) {
+// would merge the two pools permanently, and new hosts would join neither cluster. joining is set by the first
+// join of an attempt.
+func (p *Peers) join(ctx context.Context, r remembered, joining *atomic.Bool) bool {
+	if p.showsAlive(r) {
 		return false
 	}
 	asking, cancel := context.WithTimeout(ctx, askTimeout)
@@ -273,6 +283,16 @@ func (p *Peers) join(ctx context.Context, r remembered) bool {
 		From: p.cfg.Name, Question: &linkpb.Question_Founding{Founding: inquireMessage(p.cfg.ClusterID(), "")},
 	})
 	if err != nil || !p.ours(a.GetFounding().GetMemberOf()) {
+		return false
+	}
+	if joining.Swap(true) {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(firstJoinTime):
+		}
+	}
+	if p.showsAlive(r) {
 		return false
 	}
 	if err := p.cfg.Gossip.Join(ctx, r.Gossip); err != nil {

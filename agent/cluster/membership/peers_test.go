@@ -27,6 +27,7 @@ type surroundings struct {
 	saves    int
 	asked    int
 	joined   []string
+	pool     []Member // what a join adds to the members
 }
 
 func locked[T any](s *surroundings, f func() T) T {
@@ -39,7 +40,11 @@ func (s *surroundings) Members() []Member        { return locked(s, func() []Mem
 func (s *surroundings) Changed() <-chan struct{} { return nil }
 
 func (s *surroundings) Join(_ context.Context, address string) error {
-	return locked(s, func() error { s.joined = append(s.joined, address); return nil })
+	time.Sleep(10 * time.Millisecond)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.joined, s.members = append(s.joined, address), slices.Concat(s.members, s.pool)
+	return nil
 }
 
 func (s *surroundings) Ask(_ context.Context, address string, _ *linkpb.Question) (*linkpb.Answer, error) {
@@ -121,6 +126,21 @@ func TestRememberedAddressIsAskedFirst(t *testing.T) {
 		}
 		s.runPeers(time.Second)
 		if slices.Sort(s.joined); !slices.Equal(s.joined, []string{"10.0.0.1:7946", "10.0.0.2:7946"}) {
+			t.Errorf("joined %v", s.joined)
+		}
+	})
+}
+
+func TestOneJoinIsEnoughForOnePool(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &surroundings{members: agentsAt(1, 9), clusters: make(map[string]string)}
+		p, _ := s.runPeers(time.Second)
+		for _, address := range p.Addresses() {
+			s.clusters[address] = ownCluster
+		}
+		s.members, s.pool = nil, s.members
+		s.runPeers(time.Minute)
+		if len(s.joined) != 1 {
 			t.Errorf("joined %v", s.joined)
 		}
 	})
