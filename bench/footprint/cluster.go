@@ -29,7 +29,8 @@ type system struct {
 	// joined matches the log line of an agent that has joined. trouble matches lines that a healthy
 	// cluster does not log after its start.
 	joined, trouble *regexp.Regexp
-	nice            int // added for the agents that do not vote
+	nice            int    // added for the agents that do not vote
+	others          string // their program, if it is not path
 }
 
 func raftLock(name, path string) system {
@@ -38,13 +39,20 @@ func raftLock(name, path string) system {
 			"--name", agentName(i), "--expect", fmt.Sprint(voters), "--initial", "n0,n1,n2,n3,n4", "--key-file", c.keyFile,
 			"--bind", c.address(i), "--join", c.address(0), "--join", c.address(1),
 		}, c.localArgs(i)...)
-	}, regexp.MustCompile(`msg=linked|msg="connected to leader"`), regexp.MustCompile(`msg=leading|msg="serving as leader"|msg="agent failed"`), 0}
+	}, regexp.MustCompile(`msg=linked|msg="connected to leader"`), regexp.MustCompile(`msg=leading|msg="serving as leader"|msg="agent failed"`), 0, ""}
+}
+
+// mixed is RaftLock with one program for the voters, and another for the rest.
+func mixed(name, voters, others string) system {
+	s := raftLock(name, voters)
+	s.others = others
+	return s
 }
 
 func bareSerf(path string) system {
 	return system{"bare Serf", path, func(c *cluster, i int) []string {
 		return []string{agentName(i), c.address(i), c.keyFile, c.address(0)}
-	}, regexp.MustCompile(`joined`), regexp.MustCompile(`member failed`), 0}
+	}, regexp.MustCompile(`joined`), regexp.MustCompile(`member failed`), 0, ""}
 }
 
 func agentName(i int) string { return fmt.Sprint("n", i) }
@@ -105,7 +113,11 @@ func (c *cluster) start(i int) error {
 		return err
 	}
 	defer func() { _ = log.Close() }()
-	cmd := exec.Command(c.path, c.args(c, i)...)
+	path := c.path
+	if i >= voters && c.others != "" {
+		path = c.others
+	}
+	cmd := exec.Command(path, c.args(c, i)...)
 	if i >= voters && c.nice != 0 {
 		cmd = exec.Command("nice", append([]string{"-n", fmt.Sprint(c.nice)}, cmd.Args...)...)
 	}

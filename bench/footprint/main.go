@@ -4,13 +4,15 @@
 //	go run ./bench/footprint [-agents 20] [-rounds 3] [-before OLDER_SIDECAR]
 //	go run ./bench/footprint -grow -agents 250
 //	go run ./bench/footprint -kills 1 -agents 1005 -ttl 30s -only tenants
+//	go run ./bench/footprint -kills 3 -agents 120 -ttl 10s -nice 19 [-fault zone] [-probes] [-before OLDER_SIDECAR]
 //	go run ./bench/footprint -floods . -duration 3s
 //
 // Without -grow, one cluster of each system idles, all at the same time. With -grow, agents join ten at a time, one system
 // after the other, until there are enough, or a leader is elected, or gossip takes a living agent for failed.
 //
-// With -kills, each agent that does not vote has a holder, and the leader is killed. With -floods, one tenant takes locks
-// while another floods the leader in each way that matches.
+// With -kills, each agent that does not vote has a holder, and the leader is killed, or whatever -fault says. Connects are
+// counted for the whole network namespace. With -before, two more systems mix the versions: "old voters" and "old others".
+// With -floods, one tenant takes locks while another floods the leader in each way that matches.
 //
 // A figure is that of the median agent, which is a forwarder or a tenant's sidecar. The table has its median over the rounds, with the lowest and
 // the highest value. A wake-up is a voluntary context switch of any thread. Private memory is resident anonymous memory: the
@@ -28,6 +30,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -41,6 +44,8 @@ type bench struct {
 	programs, before string
 	system           string
 	kills, nice      int
+	fault            string
+	probes           bool
 	ttl              time.Duration
 	floods           *regexp.Regexp
 
@@ -58,12 +63,14 @@ func main() {
 	flag.IntVar(&b.agents, "agents", 20, "agents in each cluster, at least 15; with -kills, 6")
 	flag.IntVar(&b.rounds, "rounds", 3, "how often to measure, each time with new clusters")
 	flag.BoolVar(&b.growing, "grow", false, "let the agents join ten at a time")
-	flag.DurationVar(&b.settle, "settle", 35*time.Second, "time between the last join and the measurement")
+	flag.DurationVar(&b.settle, "settle", 35*time.Second, "time between the last join and each measurement")
 	flag.DurationVar(&b.duration, "duration", 15*time.Second, "length of the measurement")
 	flag.StringVar(&b.programs, "programs", "", "directory with the programs sidecar and serf (default: build them)")
 	flag.StringVar(&b.before, "before", "", "another raftlock-sidecar to measure as well")
-	flag.StringVar(&b.system, "only", "", "measure only this system: RaftLock or tenants")
+	flag.StringVar(&b.system, "only", "", "measure only these systems, such as RaftLock,tenants")
 	flag.IntVar(&b.kills, "kills", 0, "kill the leader so many times")
+	flag.StringVar(&b.fault, "fault", faultLeader, "with -kills: leader; zone (a third of the other agents dies too); restart (of all voters)")
+	flag.BoolVar(&b.probes, "probes", false, "with -kills: each holder asks for a status every 10 s")
 	flag.DurationVar(&b.ttl, "ttl", 5*time.Second, "the holders' TTL, with -kills or -floods")
 	flag.IntVar(&b.nice, "nice", 0, "lower the priority of the agents that do not vote, as if the voters had hosts of their own")
 	flag.Func("floods", "flood the leader in the ways that match this `regexp`", func(s string) (err error) {
@@ -71,7 +78,8 @@ func main() {
 		return err
 	})
 	flag.Parse()
-	if b.agents <= 2*members && b.kills == 0 || b.agents <= voters || b.rounds < 1 || b.duration <= 0 || flag.NArg() > 0 {
+	if b.agents <= 2*members && b.kills == 0 || b.agents <= voters || b.rounds < 1 || b.duration <= 0 || flag.NArg() > 0 ||
+		!slices.Contains([]string{faultLeader, faultZone, faultRestart}, b.fault) {
 		flag.Usage()
 		os.Exit(2)
 	}
@@ -134,14 +142,17 @@ func (b *bench) prepare(ctx context.Context) error {
 	if b.before != "" {
 		b.systems = append(b.systems, raftLock("before", b.before))
 	}
+	if b.before != "" && b.kills > 0 {
+		b.systems = append(b.systems, mixed("old voters", b.before, sidecar), mixed("old others", sidecar, b.before))
+	}
 	if b.floods != nil {
 		b.system = "tenants"
 	}
 	b.systems = slices.DeleteFunc(b.systems, func(s system) bool {
-		return b.system != "" && s.name != b.system || b.kills > 0 && s.name == "bare Serf"
+		return b.system != "" && !slices.Contains(strings.Split(b.system, ","), s.name) || b.kills > 0 && s.name == "bare Serf"
 	})
 	if len(b.systems) == 0 {
-		return fmt.Errorf("-only: there is no system %q; use RaftLock or tenants", b.system)
+		return fmt.Errorf("-only: there is no system %q; use RaftLock or tenants, or with -before: before, old voters or old others", b.system)
 	}
 	for i := range b.systems {
 		b.systems[i].nice = b.nice
