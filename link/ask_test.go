@@ -358,6 +358,32 @@ func (ps *peers) kept() (known, retired int) {
 	return len(ps.known), len(ps.retired)
 }
 
+func TestOnlyQuestionsRedialAfterARefusal(t *testing.T) {
+	bubble(t, func(t *testing.T, n *testNet, client *Client) {
+		dialsAfter := func(d time.Duration) int {
+			time.Sleep(d)
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			return n.dials
+		}
+		for range 10 {
+			if _, err := client.Ask(t.Context(), "a", question()); err == nil {
+				t.Fatal("nobody has answered")
+			}
+		}
+		if dials := dialsAfter(idleTimeout / 2); dials != 1 {
+			t.Errorf("%d dials for ten questions in a row", dials)
+		}
+		defer n.serving(t, "a", &handler{})()
+		if dials := dialsAfter(time.Second); dials != 1 {
+			t.Errorf("%d dials after the server's return", dials)
+		}
+		if _, err := client.Ask(t.Context(), "a", question()); err != nil {
+			t.Errorf("the first question after the server's return: %v", err)
+		}
+	})
+}
+
 // A host refuses connections if no agent runs there. If one does, it may be too busy to
 // accept them, and that is no refusal.
 func TestConnect(t *testing.T) {

@@ -2,10 +2,10 @@ package link
 
 import (
 	"context"
-	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -15,7 +15,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-var errRefusedByNobody = errors.New("connection refused")
+var errRefusedByNobody error = syscall.ECONNREFUSED
 
 // testNet is a network of listeners in memory. It works inside a bubble.
 type testNet struct {
