@@ -4,7 +4,7 @@
 // the frames that arrive to the sessions. When the link breaks or falls silent, it looks
 // again. Meanwhile it reports why no leader is reached: because there
 // is none, or because too few voters answer. If only its own path to the leader is broken, the link takes a
-// detour through another server.
+// detour through another server. In a large cluster it asks only one server at first (informant.go).
 //
 // A [Tenant] does the same for a tenant's sidecar, through the servers' port for tenants.
 //

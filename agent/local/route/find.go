@@ -53,6 +53,15 @@ type poll struct {
 	partial bool
 }
 
+// backoffAfter returns how many failed tries count for the backoff. It begins with the first poll of all servers, or
+// a lost quorum would be reported seconds later.
+func (p *poll) backoffAfter(tries int) int {
+	if p.partial {
+		return 0
+	}
+	return tries
+}
+
 // search is the routing goroutine's state, which persists across reconnects.
 type search struct {
 	*Router

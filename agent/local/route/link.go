@@ -177,7 +177,7 @@ func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up], out 
 			s.next = p.leader
 			return
 		}
-		tries++
+		tries = p.backoffAfter(tries) + 1
 		s.pause(ctx, s.retryDelay(tries))
 	}
 }

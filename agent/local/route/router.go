@@ -19,12 +19,12 @@ import (
 
 // The backoff doubles from backoffMin to backoffMax, with a jitter of 50%. For each agent in
 // gossip, backoffMax grows by backoffPerAgent and backoffMin by a tenth of that, so the load on the
-// voters does not grow with the cluster. A poll of one informant costs them a fraction of that.
+// voters does not grow with the cluster.
+// Polls of an informant are cheap, so they keep one pace: backoffMax, and a tenth of what the agents add.
 const (
 	backoffMin      = 10 * time.Millisecond
 	backoffMax      = 100 * time.Millisecond
 	backoffPerAgent = time.Millisecond
-	informantShare  = 5
 	// shareMax limits what the agents add, because a longer pause would use up a lease.
 	shareMax = time.Second
 )
@@ -100,6 +100,7 @@ type Sessions interface {
 	LeaderAnswered() bool
 	UntilLeaderSilent() time.Duration
 	SilentThirds() int
+	ShortestTTL() time.Duration
 	SetReach(api.Reason)
 }
 
@@ -201,6 +202,7 @@ func (r *Router) Run(ctx context.Context) error {
 		} else if p != nil {
 			p.noLink = isUnreachable(err)
 			s.reportNoLeader(p)
+			tries = p.backoffAfter(tries)
 		}
 		if s.next.address != "" && tries == 0 {
 			continue // the next leader is known already: no need to wait
@@ -215,11 +217,10 @@ func (r *Router) Run(ctx context.Context) error {
 // retryDelay returns the jittered backoff after this many failed attempts (see backoffMin).
 func (r *Router) retryDelay(tries int) time.Duration {
 	share := time.Duration(len(r.cfg.Gossip.Agents())) * backoffPerAgent
-	if r.informant.isAsked() {
-		share /= informantShare
-	}
 	d := min((backoffMin+share/10)<<min(tries, 10), backoffMax+min(share, shareMax))
-	if tries > slowAfter && !r.cfg.InUse() {
+	if r.informant.isAsked() {
+		d = backoffMax + share/10
+	} else if tries > slowAfter && !r.cfg.InUse() {
 		d += min(share*time.Duration(min(tries-slowAfter, slowSteps)), slowdownMax)
 	}
 	return d/2 + rand.N(d)

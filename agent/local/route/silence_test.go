@@ -76,6 +76,7 @@ func TestASlowLeaderCausesFewQuestions(t *testing.T) {
 		net := &counting{asked: make(map[string]int), answering: answering{answers: make(map[string]*linkpb.TermAnswer)}}
 		s := &search{term: 2, Router: New(Config{
 			Gossip: placed{make([]Agent, 1000)}, Raft: noRaft{}, Network: net, ClusterID: func() string { return "c" },
+			Sessions: withTTL{ttl: 10 * time.Second},
 		})}
 		for i := range 5 {
 			v := fmt.Sprint("v", i)

@@ -41,7 +41,6 @@ type TenantConfig struct {
 // TenantSessions is implemented by *session.Host, which describes the methods.
 type TenantSessions interface {
 	Sessions
-	ShortestTTL() time.Duration
 	SetRefusal(why api.Reason, detail string)
 }
 
