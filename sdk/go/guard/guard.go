@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 )
 
@@ -61,8 +62,11 @@ func WithMaxResources(n int) Option { return func(g *Guard) { g.maxResources = n
 
 // turn is a mutex for one resource. Waiting for it can be cancelled.
 type turn struct {
-	free    chan struct{} // capacity 1; holds a value while nobody has the turn
-	callers int           // how many callers have the turn or wait for it
+	// resource is a copy of the name, because servers such as Fiber reuse the memory of a request's strings.
+	// The guard keeps only this copy, even for a known resource: assigning to a map replaces its key too.
+	resource string
+	free     chan struct{} // capacity 1; holds a value while nobody has the turn
+	callers  int           // how many callers have the turn or wait for it
 }
 
 // Guard remembers the highest token of each resource. All methods are safe from any
@@ -144,12 +148,12 @@ func (g *Guard) do(ctx context.Context, resource string, token uint64, write fun
 	if token == 0 {
 		return fmt.Errorf("check %q: %w: the token must be at least 1, got 0", resource, ErrInvalid)
 	}
-	leave, err := g.takeTurn(ctx, resource)
+	t, err := g.takeTurn(ctx, resource)
 	if err != nil {
 		return fmt.Errorf("check %q: %w", resource, err)
 	}
-	defer leave()
-	if err := g.accept(record{resource, token}); err != nil {
+	defer g.endTurn(t)
+	if err := g.accept(record{t.resource, token}); err != nil {
 		return fmt.Errorf("check %q: %w", resource, err)
 	}
 	return write(ctx)
@@ -167,15 +171,15 @@ func (g *Guard) Highest(resource string) uint64 {
 // this resource. So use Forget only if the resource is gone for good, or if no holder of
 // an old token is still alive. Errors: ErrInvalid, ErrClosed, ErrFailed.
 func (g *Guard) Forget(resource string) error {
-	leave, err := g.takeTurn(context.Background(), resource)
+	t, err := g.takeTurn(context.Background(), resource)
 	if err != nil {
 		return fmt.Errorf("forget %q: %w", resource, err)
 	}
-	defer leave()
+	defer g.endTurn(t)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err = g.checkOpen(); err == nil {
-		err = g.store(record{resource, forgotten})
+		err = g.store(record{t.resource, forgotten})
 	}
 	if err != nil {
 		return fmt.Errorf("forget %q: %w", resource, err)
@@ -205,33 +209,40 @@ func (g *Guard) Close() error {
 	return g.releaseFile()
 }
 
-// takeTurn locks the resource's mutex, waiting until ctx ends. leave unlocks it.
-func (g *Guard) takeTurn(ctx context.Context, resource string) (leave func(), err error) {
+// takeTurn locks the resource's mutex, waiting until ctx ends. endTurn unlocks it.
+func (g *Guard) takeTurn(ctx context.Context, resource string) (*turn, error) {
 	if len(resource) == 0 || len(resource) > resourceBytesMax {
 		return nil, fmt.Errorf("%w: the resource name must have 1 to %d bytes, got %d", ErrInvalid, resourceBytesMax, len(resource))
 	}
 	g.mu.Lock()
 	t := g.turns[resource]
 	if t == nil {
-		t = &turn{free: make(chan struct{}, 1)}
+		t = &turn{resource: strings.Clone(resource), free: make(chan struct{}, 1)}
 		t.free <- struct{}{}
-		g.turns[resource] = t
+		g.turns[t.resource] = t
 	}
 	t.callers++
 	g.mu.Unlock()
-	leaveQueue := func() {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		if t.callers--; t.callers == 0 {
-			delete(g.turns, resource)
-		}
-	}
 	select {
 	case <-t.free:
-		return func() { t.free <- struct{}{}; leaveQueue() }, nil
+		return t, nil
 	case <-ctx.Done():
-		leaveQueue()
+		g.leaveQueue(t)
 		return nil, ctx.Err()
+	}
+}
+
+func (g *Guard) endTurn(t *turn) {
+	t.free <- struct{}{}
+	g.leaveQueue(t)
+}
+
+func (g *Guard) leaveQueue(t *turn) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	t.callers--
+	if t.callers == 0 {
+		delete(g.turns, t.resource)
 	}
 }
 

@@ -49,6 +49,7 @@ func SetToken(h http.Header, token uint64) { h.Set(Header, strconv.FormatUint(to
 
 // Always returns a resource function for a handler that writes to only one resource.
 func Always(resource string) func(*http.Request) string {
+	resource = strings.Clone(resource)
 	return func(*http.Request) string { return resource }
 }
 

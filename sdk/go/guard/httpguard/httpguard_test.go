@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlock/raftlock/sdk/go/guard"
 	"github.com/raftlock/raftlock/sdk/go/guard/httpguard"
+	"github.com/raftlock/raftlock/sdk/go/internal/reused"
 )
 
 func TestHandler(t *testing.T) {
@@ -96,4 +97,13 @@ func Example() {
 	// the report is now "by the second holder"
 	// 200 OK
 	// 412 Precondition Failed
+}
+
+func TestAlwaysCopiesTheName(t *testing.T) {
+	var m reused.Memory
+	resource := httpguard.Always(m.String("order"))
+	m.Overwrite()
+	if got := resource(nil); got != "order" {
+		t.Errorf("the resource is %q", got)
+	}
 }

@@ -49,6 +49,7 @@ import (
 	"database/sql"
 	"fmt"
 	"math"
+	"strings"
 
 	"github.com/raftlock/raftlock/sdk/go/guard"
 )
@@ -86,7 +87,7 @@ func Check(ctx context.Context, tx *sql.Tx, resource string, token uint64) error
 	if rows > 0 {
 		return nil
 	}
-	stale := &guard.StaleError{Resource: resource, Token: token}
+	stale := &guard.StaleError{Resource: strings.Clone(resource), Token: token}
 	if err := tx.QueryRowContext(ctx, highest, resource).Scan(&stale.Highest); err != nil {
 		return fmt.Errorf("check %q: %w", resource, err)
 	}
