@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 	"slices"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -70,7 +71,7 @@ func startLockAllTrace(ctx context.Context, tracer trace.Tracer, names []string)
 
 func (t *callTrace) add(name string, span trace.Span, began time.Time) {
 	if span.IsRecording() {
-		span.SetAttributes(attrLock.String(name), attrTry.Bool(t.try))
+		span.SetAttributes(attrLock.String(strings.Clone(name)), attrTry.Bool(t.try))
 	}
 	t.locks[name] = &lockSpan{span: span, began: began, decided: began}
 }

@@ -3,7 +3,6 @@ package raftlock
 import (
 	"context"
 	"fmt"
-	"maps"
 	"time"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
@@ -52,7 +51,7 @@ func (l *Lock) Describe(ctx context.Context, metadata map[string]string) error {
 	if err := checkMetadata(metadata); err != nil {
 		return fmt.Errorf("describe %q: %w", l.name, err)
 	}
-	return l.convertTo(ctx, "describe", &conversion{describe: true, metadata: maps.Clone(metadata)})
+	return l.convertTo(ctx, "describe", &conversion{describe: true, metadata: cloneMetadata(metadata)})
 }
 
 func (l *Lock) convertTo(ctx context.Context, verb string, c *conversion) error {

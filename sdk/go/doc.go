@@ -40,6 +40,9 @@
 // is sent again. If the context of a call ends, nothing is left behind: the wait or
 // the grant is undone, and the SDK repeats that until the cluster confirms it.
 //
+// This package and those below it copy every string, slice and map that they keep after a call, so
+// you can pass memory that is reused afterwards, such as the strings of a request in Fiber.
+//
 // # What it does not promise
 //
 // A write that was already on its way to another system when the deadline passed

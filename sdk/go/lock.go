@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
@@ -107,6 +108,7 @@ type pendingAcquire struct {
 // startAcquire requests a lock, and does not wait.
 func (s *Session) startAcquire(ctx context.Context, r lockRequest, t *callTrace) pendingAcquire {
 	a, err := r.acquire, r.err
+	a.Lock, a.Metadata = strings.Clone(a.Lock), cloneMetadata(a.Metadata) // after the options, which can set both
 	parent, times := t.requesting(s, r.name, a)
 	var l *Lock
 	if err == nil {

@@ -2,7 +2,6 @@ package raftlock
 
 import (
 	"cmp"
-	"maps"
 	"sync"
 	"time"
 
@@ -20,7 +19,7 @@ func WithPriority(p int32) LockOption { return func(a *raftlockv1.Acquire) { a.P
 // WithMetadata attaches up to 4 KiB of information about the holder, which reads of the lock
 // return.
 func WithMetadata(m map[string]string) LockOption {
-	m = maps.Clone(m)
+	m = cloneMetadata(m)
 	return func(a *raftlockv1.Acquire) { a.Metadata = m }
 }
 

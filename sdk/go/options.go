@@ -106,6 +106,7 @@ func exists(path string) bool {
 // (unix:///run/raftlock.sock). Default: Socket(). Without RAFTLOCK_SOCKET, the client also finds
 // an agent that starts later on the other default path.
 func WithSocket(path string) Option {
+	path = strings.Clone(path)
 	return func(c *config) { c.socket, c.fallbacks = SocketPath(path), nil }
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"iter"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -460,6 +461,7 @@ func (c *Client) Get(ctx context.Context, name string, opts ...ReadOption) (Lock
 	if err := cmp.Or(checkName(name), asked.err); err != nil {
 		return LockInfo{}, fmt.Errorf("get %q: %w", name, err)
 	}
+	name = strings.Clone(name) // the result has it, and so has a combined request, which can outlive this call
 	resp, err := c.get(ctx, &raftlockv1.GetRequest{Lock: name, Stale: asked.stale, People: asked.people})
 	if err != nil {
 		return LockInfo{}, fmt.Errorf("get %q: %w", name, err)
@@ -522,6 +524,7 @@ func (c *Client) List(ctx context.Context, f Filter, opts ...ReadOption) (Page, 
 // Locks iterates over all locks that match f, page by page. f.Limit limits each page, not
 // the whole list. If there is an error, it is the last value.
 func (c *Client) Locks(ctx context.Context, f Filter, opts ...ReadOption) iter.Seq2[LockInfo, error] {
+	f, opts = f.clone(), slices.Clone(opts)
 	return func(yield func(LockInfo, error) bool) {
 		for f := f; ; {
 			page, err := c.List(ctx, f, opts...)

@@ -93,6 +93,7 @@ type WatchFilter struct {
 // Unless you leave the loop, the last value is always an error, even when ctx has ended. Errors:
 // ErrUnsupported, ErrInvalid, ErrDenied, ErrRateLimited, ErrClosed, ctx's.
 func (c *Client) Watch(ctx context.Context, f WatchFilter) iter.Seq2[Change, error] {
+	f = f.clone()
 	return func(yield func(Change, error) bool) {
 		after, err := parsePosition(f.After)
 		err = cmp.Or(err, checkText("WatchFilter.Prefix", f.Prefix), checkText("WatchFilter.Pattern", f.Pattern))

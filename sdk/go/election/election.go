@@ -21,6 +21,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"strings"
 	"sync"
 	"time"
 
@@ -95,7 +96,7 @@ type Election struct {
 // session is usually nil: the election then uses the client's own session (see Client.Lock), and
 // outlasts outages. With another session, the Election is useless once that session has ended.
 func New(client *raftlock.Client, session *raftlock.Session, name string) *Election {
-	return &Election{client: client, session: session, name: name}
+	return &Election{client: client, session: session, name: strings.Clone(name)}
 }
 
 // WithHoldAtMost gives each later term a maximum time, as raftlock.WithHoldAtMost does, and returns e.

@@ -10,6 +10,7 @@ import (
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/election"
+	"github.com/raftlock/raftlock/sdk/go/internal/reused"
 )
 
 // processes returns the parts of n processes in the same election.
@@ -174,4 +175,18 @@ func TestObserveEndsWithAnError(t *testing.T) {
 		return
 	}
 	t.Error("it ended silently")
+}
+
+func TestNameIsCopied(t *testing.T) {
+	a := newAgent()
+	client, session := a.connect(t, a.serve(t))
+	var m reused.Memory
+	e := election.New(client, session, m.String("scheduler"))
+	m.Overwrite()
+	if err := e.Campaign(soon(t), "10.0.0.1"); err != nil {
+		t.Fatal(err)
+	}
+	if name := e.Term().Name(); name != "scheduler" {
+		t.Errorf("it leads the election %q", name)
+	}
 }

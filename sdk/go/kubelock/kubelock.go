@@ -67,6 +67,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -117,6 +118,7 @@ var _ resourcelock.Interface = (*Lock)(nil)
 // outlasts outages.
 func New(ctx context.Context, client *raftlock.Client, session *raftlock.Session, name, identity string) (*Lock, context.Context) {
 	ctx, end := context.WithCancelCause(ctx)
+	name, identity = strings.Clone(name), strings.Clone(identity)
 	return &Lock{client: client, session: session, name: name, identity: identity, end: end}, ctx
 }
 
@@ -190,6 +192,15 @@ func encode(r resourcelock.LeaderElectionRecord) (*resourcelock.LeaderElectionRe
 	return &r, raw, err
 }
 
+// cloneRecord returns a record that shares no string with r, whose memory the caller may reuse.
+func cloneRecord(r resourcelock.LeaderElectionRecord) resourcelock.LeaderElectionRecord {
+	r.HolderIdentity, r.PreferredHolder = clone(r.HolderIdentity), clone(r.PreferredHolder)
+	r.Strategy = clone(r.Strategy)
+	return r
+}
+
+func clone[S ~string](s S) S { return S(strings.Clone(string(s))) }
+
 // otherLeader returns the leader's identity and token, if the leader is another process that Get
 // has not reported yet.
 func (l *Lock) otherLeader(ctx context.Context) (identity string, token uint64, err error) {
@@ -238,7 +249,7 @@ func (l *Lock) Create(ctx context.Context, record resourcelock.LeaderElectionRec
 		return err
 	}
 	l.mu.Lock()
-	l.held, l.record = lock, record
+	l.held, l.record = lock, cloneRecord(record)
 	l.mu.Unlock()
 	go l.endWith(lock)
 	return nil
@@ -287,7 +298,7 @@ func (l *Lock) Update(ctx context.Context, record resourcelock.LeaderElectionRec
 		return err
 	}
 	l.mu.Lock()
-	l.record = record
+	l.record = cloneRecord(record)
 	if record.HolderIdentity == "" {
 		l.held = nil
 	}

@@ -31,6 +31,7 @@ package locker
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -70,11 +71,13 @@ type hold struct {
 // If the lock is lost between Lock and Unlock, lost is called once, on a goroutine of its own or by
 // Unlock. If lost is nil, the process ends.
 func ForClient(client *raftlock.Client, name string, lost func(error)) *Locker {
+	name = strings.Clone(name)
 	return &Locker{take: client.Lock, owner: client, name: name, lost: orPanic(name, lost)}
 }
 
 // New is like ForClient, but uses a session. Once that session has ended, Lock panics.
 func New(session *raftlock.Session, name string, lost func(error)) *Locker {
+	name = strings.Clone(name)
 	return &Locker{take: session.Lock, owner: session, name: name, lost: orPanic(name, lost)}
 }
 

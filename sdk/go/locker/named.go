@@ -3,6 +3,7 @@ package locker
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
@@ -96,7 +97,7 @@ func (n *Named) enter(name string) *entry {
 	e := n.names[name]
 	if e == nil {
 		e = &entry{turn: make(chan struct{}, 1)}
-		n.names[name] = e
+		n.names[strings.Clone(name)] = e
 	}
 	e.users++
 	return e

@@ -54,10 +54,11 @@ func Start(t testing.TB, flags ...string) *Agent {
 		t.Fatalf("raftlocktest: %v; put raftlock-sidecar on the PATH, or its path into RAFTLOCK_SIDECAR", err)
 	}
 	a := &Agent{t: t, commands: json.NewEncoder(in), answers: json.NewDecoder(out), process: cmd.Process, stdout: out}
+	commandLine := cmd.String() // now, because the caller may reuse the memory of the flags
 	t.Cleanup(func() {
 		_ = in.Close()
 		if err := a.inTime(cmd.Wait); err != nil {
-			t.Errorf("raftlocktest: %s: %v\n%s", cmd, err, &log)
+			t.Errorf("raftlocktest: %s: %v\n%s", commandLine, err, &log)
 		} else if log.Len() > 0 {
 			t.Logf("raftlocktest: the agent's log:\n%s", &log)
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/sdk/go/internal/reused"
 	"github.com/raftlock/raftlock/sdk/go/raftlocktest"
 	"github.com/raftlock/raftlock/tests/devagent"
 	"github.com/raftlock/raftlock/tests/needs"
@@ -157,6 +158,14 @@ func TestMistakesAreExplained(t *testing.T) {
 	} {
 		expectFailure(t, want, want, mistake)
 	}
+}
+
+func TestFlagsAreCopied(t *testing.T) {
+	expectFailure(t, "command line", "--test --nonsense", func(t testing.TB) {
+		var m reused.Memory
+		defer m.Overwrite() // before the cleanup, which reports the command line
+		raftlocktest.Start(t, m.String("--nonsense"))
+	})
 }
 
 func TestAgentThatHangsFailsTheTest(t *testing.T) {
