@@ -3,6 +3,7 @@ package systemd
 import (
 	"errors"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -26,6 +27,20 @@ func blockWith(t *testing.T, page, text string) string {
 	}
 	t.Fatalf("%s has no block with %q", page, text)
 	return ""
+}
+
+// commandWith is like blockWith, for a command that stands in a sentence.
+func commandWith(t *testing.T, page, text string) string {
+	t.Helper()
+	content, err := os.ReadFile("../../docs/" + page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	command := regexp.MustCompile("`(?:sudo )?(systemctl [^`\n]*" + regexp.QuoteMeta(text) + "[^`\n]*)`").FindSubmatch(content)
+	if command == nil {
+		t.Fatalf("%s has no command with %q", page, text)
+	}
+	return string(command[1])
 }
 
 // shell returns the command that runs a script in a directory that only its host sees.

@@ -145,7 +145,7 @@ func bootVoters(t *testing.T) voters {
 	v := voters{t: t, leader: bootVoter(t, 1, dir)}
 	network := "HOST_NETWORK=" + strconv.Itoa(v.leader.pid)
 	v.other = bootVoter(t, 2, dir, network)
-	v.leader.must("systemctl", "start", "planner")
+	v.leader.must(shell(commandWith(t, "leader.md", "enable --now planner"))...)
 	v.leader.timeOf("planner.started")
 	v.standby = bootVoter(t, 3, dir, network)
 	v.standby.await(`waiters: +1`, "raftlock", "get", "planner")
@@ -157,11 +157,11 @@ func bootVoters(t *testing.T) voters {
 
 func (v voters) timerRunsTheJobOnce() {
 	all := []*host{v.leader, v.standby, v.other}
+	often := strings.ReplaceAll(blockWith(v.t, "cron.md", "daemon-reload"), "04:10 UTC", `*:*:0\/3`) // every 3 s
 	for _, h := range all {
-		h.must("systemctl", "start", "report.timer")
+		h.must(shell(commandWith(v.t, "cron.md", "enable --now report.timer"))...)
 		h.await(`03:00:00 UTC`, "systemctl", "show", "--property=TimersCalendar", "report.timer")
-		h.must("sed", "-i", "s/^OnCalendar=.*/OnCalendar=*:*:0\\/3/", "/run/units/report.timer") // every 3 s
-		h.must("systemctl", "daemon-reload")
+		h.must(shell(often)...)
 	}
 	var reports string
 	for _, h := range all {

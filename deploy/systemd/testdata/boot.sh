@@ -71,10 +71,14 @@ YAML
 units=/run/units
 mkdir -p $units/raftlock.service.d
 cp /usr/lib/systemd/system/raftlock* $units/
-for target in sysinit basic sockets shutdown network-online multi-user; do
+# "systemctl enable" writes its links here, and systemd must see them, as on a real host.
+rm -rf /etc/systemd/system
+ln -s $units /etc/systemd/system
+for target in sysinit basic sockets timers shutdown network-online multi-user; do
 	printf '[Unit]\nDescription=%s\nDefaultDependencies=no\n' "$target" >$units/$target.target
 done
 printf 'Wants=raftlock.socket raftlock-admin.socket raftlock.service\n' >>$units/multi-user.target
+printf 'Wants=timers.target\n' >>$units/multi-user.target
 # There is no journal here. The watchdog's interval is shortened for the test.
 cat >$units/raftlock.service.d/test.conf <<-'CONF'
 	[Service]
