@@ -118,6 +118,17 @@ func loseLock(r reader, s section) {
 	}
 }
 
+// failOnce makes the first step of each guide's leader fail.
+var failOnce = strings.NewReplacer(
+	"func step(term *raftlock.Lock) error {", `var failed bool
+func step(term *raftlock.Lock) error { if !failed { failed = true; return fmt.Errorf("a step failed") }`,
+	"def lead(", "def fail(errors=[OSError('a step failed')]):\n    if errors: raise errors.pop()\ndef lead(",
+	`print("leading`, `fail(); print("leading`,
+	"console.log(", "if (!globalThis.failed) throw globalThis.failed = new Error('a step failed'); console.log(",
+	"System.out.println(",
+	`if (System.setProperty("failed", "") == null) throw new RuntimeException("a step failed"); System.out.println(`,
+)
+
 func electLeader(r reader, s section) {
 	e := r.save(s)
 	first := r.start(e)
@@ -127,10 +138,13 @@ func electLeader(r reader, s section) {
 	if slow == e.source {
 		r.t.Fatalf("the example has no step of one second:\n%s", e.source)
 	}
-	r.write(e.file, slow)
+	r.write(e.file, failOnce.Replace(slow))
 	second := r.startWaiting(e, "planner")
 	first.Kill()
 	second.prints(e.output...)
+	if !strings.Contains(second.output(), "a step failed") {
+		r.t.Errorf("the second leader did not report its failed step:\n%s", second.output())
+	}
 	if second.token() <= first.token() {
 		r.t.Errorf("the second leader has token %d, want more than %d", second.token(), first.token())
 	}

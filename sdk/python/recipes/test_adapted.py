@@ -50,6 +50,17 @@ def post_worker_init(worker):
     import threading, service
     threading.Thread(target=service.election.run, args=(service.lead,), daemon=True).start()
 """
+# The first step fails, and no logger works.
+FAILING_STEP = """
+import logging
+logging.disable()
+working_plan, errors = plan, [OSError("the database is away")]
+
+async def plan(token):
+    if errors:
+        raise errors.pop()
+    await working_plan(token)
+"""
 CELERY = "-m celery --app service worker --beat --concurrency 1 --loglevel INFO"
 
 
@@ -197,6 +208,13 @@ def uvicorn_pauses_longer_than_a_step_may_take(site: Site) -> None:
     assert shortest_gap(site.await_runs(3)) > 14
 
 
+def uvicorn_survives_a_failed_step(site: Site) -> None:
+    site.application += FAILING_STEP
+    site.start("a", recipe("test_uvicorn"), "-m uvicorn service:app --uds web.sock")
+    site.await_log("a", "the database is away")
+    site.await_runs(2)
+
+
 def gunicorn_preloads_with_gevent(site: Site) -> None:
     flags = "--no-control-socket --preload -k gevent -w 3 -b unix:web.sock -c hook.py"
     site.start("a", GEVENT_SERVICE, f"-m gunicorn {flags} service")
@@ -215,6 +233,7 @@ SCENARIOS = [
     celery_starts_at_different_times,
     celery_is_down_when_a_run_is_due,
     uvicorn_pauses_longer_than_a_step_may_take,
+    uvicorn_survives_a_failed_step,
     gunicorn_preloads_with_gevent,
 ]
 
