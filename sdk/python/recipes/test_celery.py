@@ -61,6 +61,14 @@ for at in sys.argv[1:]:
     print(report(only_if_due=True))
 print(report())
 """
+# It prints how many hours beat waits after a run at the time in its argument.
+BEAT_ON_A_SET_CLOCK = """
+import sys
+from datetime import datetime
+
+app.now = lambda: datetime.fromisoformat(sys.argv[1]).astimezone(app.timezone)
+print(round(SCHEDULE.is_due(app.now()).next / 3600))
+"""
 
 
 def free_port() -> int:
@@ -208,3 +216,23 @@ def test_only_a_copy_that_is_due_runs(
     python = os.environ["RAFTLOCK_OLDEST_CELERY"] if oldest else sys.executable
     out = subprocess.check_output([python, "-c", service + ON_A_SET_CLOCK, *times], cwd=tmp_path, text=True)
     assert out.splitlines() == ["too late", "runs", "runs", "runs", "too late", "runs"]
+
+
+@pytest.mark.parametrize(
+    ("oldest", "zone", "last", "hours"),
+    [
+        (False, "Europe/Berlin", "2027-03-27T05:30:01Z", 23),
+        (True, "UTC", "2027-03-27T06:30:01Z", 24),
+        (True, "Europe/Berlin", "2027-03-27T05:30:01Z", 24),  # an hour late, so the manual asks for UTC
+    ],
+)
+def test_beat_when_clocks_go_forward(tmp_path: Path, oldest: bool, zone: str, last: str, hours: int) -> None:
+    service = recipe(
+        "test_celery",
+        ('minute="\\*"', "hour=6, minute=30"),
+        (r"Celery\(\)", f"Celery(); app.conf.timezone = {zone!r}"),
+    )
+    (tmp_path / "myapp.py").write_text(APPLICATION)
+    python = os.environ["RAFTLOCK_OLDEST_CELERY"] if oldest else sys.executable
+    command = [python, "-c", service + BEAT_ON_A_SET_CLOCK, last]
+    assert subprocess.check_output(command, cwd=tmp_path, text=True).strip() == str(hours)
