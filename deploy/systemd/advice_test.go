@@ -7,7 +7,8 @@ import (
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
-// An administrator moves the data and sets the socket. The agent starts once its advice has been followed.
+// An administrator moves the data, sets the socket, and changes the socket's unit.
+// The agent starts once its advice has been followed.
 func TestStartupAdviceWorks(t *testing.T) {
 	needs.Long(t)
 	if !needs.Root(t, "no systemd tries the advice in startup errors") {
@@ -36,4 +37,9 @@ func TestStartupAdviceWorks(t *testing.T) {
 
 	h.await(`before`, "raftlock", "get", "kept")
 	h.await(`WARN.*is ignored.*value=/run/other.sock socket=/run/raftlock.sock`, "cat", "/run/agent.log")
+
+	h.write("/run/units/raftlock.socket.d/override.conf", blockWith(t, "containers.md", "[Socket]"))
+	h.must("systemctl", "daemon-reload")
+	h.must(shell(advice(`has not passed this socket.* sudo (systemctl .*)`))...)
+	h.await(`before`, "raftlock", "get", "kept")
 }

@@ -245,7 +245,10 @@ func (f *flags) run(cmd *cobra.Command) error {
 	case errors.Is(err, daemon.ErrNewAddress) && !underSystemd(opt):
 		return failure{errors.Join(err, errRestartInPlace)}
 	default:
-		in := installation{uid: os.Geteuid(), systemd: underSystemd(opt), dataDir: opt.DataDir, auditLog: f.auditLog}
+		in := installation{
+			uid: os.Geteuid(), systemd: underSystemd(opt), dataDir: opt.DataDir, auditLog: f.auditLog,
+			sockets: []string{opt.Socket, opt.AdminSocket},
+		}
 		return failure{errors.New(f.origins.addOriginsInBrackets(err.Error()) + in.whatToDo(err))}
 	}
 }

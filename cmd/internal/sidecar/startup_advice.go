@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -22,6 +23,7 @@ type installation struct {
 	uid               int
 	systemd           bool
 	dataDir, auditLog string
+	sockets           []string // the paths that the agent uses if systemd passes no socket
 }
 
 // whatToDo returns advice to append to a startup error, or "".
@@ -34,12 +36,26 @@ func (in installation) whatToDo(err error) string {
 	switch {
 	case errors.As(err, &network) && strings.HasPrefix(network.Net, "tcp") && errors.Is(err, fs.ErrPermission):
 		return "\nports below 1024 need root: give a higher one"
+	case in.systemd && (errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)) && in.isAboutSocket(err, path):
+		return "\nsystemd has not passed this socket to the agent. After a change of a socket's unit, run: " +
+			"sudo systemctl restart raftlock.socket raftlock-admin.socket raftlock.service" +
+			"\nWithout socket units, put the socket into a directory that " + userName(in.uid) +
+			" may write to, such as the unit's RuntimeDirectory="
 	case errors.Is(err, fs.ErrPermission):
 		return in.permissionAdvice(path)
 	case errors.Is(err, syscall.EROFS):
 		return in.readOnlyAdvice(path)
 	}
 	return ""
+}
+
+// isAboutSocket reports whether the agent failed to create one of its sockets, or a file beside it, such as its lock.
+func (in installation) isAboutSocket(err error, path string) bool {
+	network, ok := errors.AsType[*net.OpError](err)
+	if ok && network.Net == "unix" {
+		return true
+	}
+	return path != "" && slices.Contains(in.sockets, strings.TrimSuffix(path, filepath.Ext(path)))
 }
 
 func (in installation) readOnlyAdvice(path string) string {

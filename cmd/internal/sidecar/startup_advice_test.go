@@ -33,7 +33,8 @@ func TestWhatToDo(t *testing.T) {
 	}
 	belongs := " belongs to " + userName(owner) + ", but the agent runs as 54321"
 	byHand := installation{uid: stranger, dataDir: dir}
-	unit := installation{uid: stranger, systemd: true, dataDir: dir, auditLog: audit}
+	unit := installation{uid: stranger, systemd: true, dataDir: dir, auditLog: audit, sockets: []string{"/run/a.sock"}}
+	restart := []string{"systemctl restart raftlock.socket", "RuntimeDirectory="}
 	bind := os.NewSyscallError("bind", syscall.EACCES)
 
 	for _, c := range []struct {
@@ -47,6 +48,9 @@ func TestWhatToDo(t *testing.T) {
 		{"the service's data, by hand", byHand, pathError(dir, syscall.EPERM), []string{"systemctl start raftlock"}, "chown"},
 		{"root's data, by hand", installation{uid: stranger, dataDir: "/usr"}, pathError("/usr", syscall.EPERM), []string{"belongs to root", "If only this agent uses", "chown"}, "as root"},
 		{"a socket", byHand, &net.OpError{Op: "listen", Net: "unix", Err: bind}, []string{"--socket"}, "chown"},
+		{"systemd's socket", unit, &net.OpError{Op: "dial", Net: "unix", Err: syscall.EACCES}, restart, "owner"},
+		{"a socket's lock", unit, pathError("/run/a.sock.lock", syscall.EACCES), restart, "owner"},
+		{"a socket's read-only directory", unit, pathError("/run/a.sock.lock", syscall.EROFS), restart, "ProtectSystem"},
 		{"a low port", unit, &net.OpError{Op: "listen", Net: "tcp", Err: bind}, []string{"below 1024"}, "owner"},
 		{"a read-only mount", byHand, pathError(dir, syscall.EROFS), []string{"read-only", "mount"}, "systemctl"},
 		{"read-only data", unit, pathError(raft, syscall.EROFS), []string{"ProtectSystem", "ReadWritePaths=" + dir}, "mount"},
