@@ -252,7 +252,8 @@ func remedy(credentials []credential) string {
 	if end := certificate.own.Leaf.NotAfter; time.Now().After(end) {
 		return "this agent's certificate expired at " + end.Format(time.RFC3339) + ": renew it"
 	}
-	return "see the log of the other host; --tls-accept-key accepts agents without a certificate" + ifForeign
+	return "see the log of the other host; to change the CA, first put both CAs into --tls-ca on all hosts; " +
+		"--tls-accept-key accepts agents without a certificate" + ifForeign
 }
 
 // provedConn is a mutually authenticated TLS connection.
