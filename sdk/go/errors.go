@@ -251,7 +251,9 @@ func socketDenied(dial error) *Error {
 		return nil
 	}
 	return &Error{Reason: raftlockv1.Reason_REASON_DENIED, Applied: AppliedNo, cause: fmt.Errorf(
-		"%w; join the group that owns the socket (ls -l shows it) and log in again, or run as root", dial)}
+		"%w; this process probably lacks the group that owns the socket (ls -l shows it): "+
+			"add its user to that group and log in again. A change of user can drop the group: "+
+			"see docs/operate.md#permission-denied-on-the-socket", dial)}
 }
 
 // withSocketHint explains gRPC's error for a call to the admin socket. It returns other errors unchanged.

@@ -45,3 +45,12 @@ export function rethrow(error: RaftLockError): never {
   error.stack = String(error.stack); // see CallSite
   throw error;
 }
+
+/** Returns the message for a socket that this process may not open. */
+export function socketDenied(path: string): string {
+  return (
+    `this user may not open ${path}; this process probably lacks the group that owns the socket (ls -l shows it): ` +
+    'add its user to that group and log in again. A change of user can drop the group: ' +
+    'see docs/operate.md#permission-denied-on-the-socket'
+  );
+}

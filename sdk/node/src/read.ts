@@ -1,7 +1,7 @@
 // Reads through the JSON API of docs/json.md, which the agent serves on the same socket.
 import http from 'node:http';
 import { text } from 'node:stream/consumers';
-import { CallSite } from './error.js';
+import { CallSite, socketDenied } from './error.js';
 import type { WaitOptions } from './options.js';
 import { CLOSED, NO_ANSWER } from './session.js';
 import { traceContext } from './trace.js';
@@ -62,7 +62,7 @@ export async function get(
     while (!over.signal.aborted) {
       const socketPath = path();
       const body = await send(socketPath, name, over.signal, onConnect).catch(({ code }: NodeJS.ErrnoException) => {
-        if (code === 'EACCES') throw failure('DENIED', `this user may not open ${socketPath}`);
+        if (code === 'EACCES') throw failure('DENIED', socketDenied(socketPath));
         if (!over.signal.aborted) trouble = `cannot reach the agent at ${socketPath}: ${code}`;
         return pause(RETRY_MS, over.signal);
       });

@@ -142,7 +142,9 @@ def test_a_user_who_may_not_open_the_socket_is_told_at_once(tmp_path):
     lines = out.splitlines()
     assert len(lines) == 3
     for line in lines:
-        assert line.startswith(f"denied: connect to the agent at {path}: Permission denied; join the group")
+        assert line.startswith(f"denied: connect to the agent at {path}: Permission denied; this process")
+        assert "lacks the group" in line
+        assert "--initgroups" in line
 
 
 @pytest.mark.parametrize("wait", [1e-9, 0.0002, 0.001])

@@ -59,7 +59,9 @@ def socket_denied(err: PermissionError, where: str) -> DeniedError:
     """Make the error for a user who may not open the socket. Trying again does not help then."""
     denied = DeniedError(
         f"connect to {where}: {err.strerror};"
-        " join the group that owns the socket (ls -l shows it) and log in again, or run as root"
+        " this process probably lacks the group that owns the socket (ls -l shows it):"
+        " add its user to that group and log in again. A change of user can drop the group,"
+        " as gunicorn --user does without --initgroups: see docs/operate.md#permission-denied-on-the-socket"
     )
     denied.__cause__ = err
     return denied

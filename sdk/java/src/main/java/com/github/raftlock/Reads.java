@@ -55,7 +55,7 @@ final class Reads {
       } catch (IOException | InvalidPathException e) {
         trouble = "cannot reach the agent at " + path + ": " + e.getMessage();
         if (e instanceof BindException) { // this is how Java reports EACCES
-          throw new RaftLockException("DENIED", subject + trouble);
+          throw new RaftLockException("DENIED", subject + trouble + Connection.DENIED_ADVICE);
         }
       }
     }

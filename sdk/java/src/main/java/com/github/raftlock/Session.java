@@ -404,7 +404,7 @@ final class Session {
       hangUp("cannot reach the agent at " + path + ": " + e.getMessage());
       dialFailed = true;
       if (e instanceof BindException && !opened) { // this is how Java reports EACCES
-        end("DENIED", trouble);
+        end("DENIED", trouble + Connection.DENIED_ADVICE);
       }
       return;
     }
