@@ -62,8 +62,8 @@ func (c *Cluster) allReachLeader() {
 }
 
 // A join or a restart costs a fixed number of messages and log lines, and an election a fixed number for each agent. Each
-// agent reads the list of agents a fixed number of times. The limits are the same at every size; RAFTLOCK_AGENTS sets the
-// largest one.
+// agent reads the list of agents a fixed number of times. No limit for an agent rises with the size; RAFTLOCK_AGENTS sets
+// the largest one.
 func TestCostGrowsLinearly(t *testing.T) {
 	needs.Long(t)
 	for _, n := range []int{25, int(setting(t, "RAFTLOCK_AGENTS", 75))} {
@@ -84,6 +84,10 @@ func checkCosts(t *testing.T, c *Cluster, n int) {
 		}
 	}
 	time.Sleep(35 * time.Second) // until all have asked who the standbys are
+	servers := 7                 // that each agent asks in an election
+	if n >= 64 {
+		servers = 3 // the old leader, an informant and the new leader
+	}
 	for _, event := range []struct {
 		name string
 		do   func()
@@ -95,7 +99,7 @@ func checkCosts(t *testing.T, c *Cluster, n int) {
 			spare.Host.Crash()
 			spare.startEmpty(true, true)
 		}, cost{30, 10, 20 * n, 19}},
-		{"an election", func() { c.Leader().Host.PowerOff() }, cost{40 * n, 8 * n, 60 * n, 8 * n}},
+		{"an election", func() { c.Leader().Host.PowerOff() }, cost{40 * n, servers * n, 60 * n, 4 * n}},
 	} {
 		got, most := c.costOf(event.do), event.most
 		t.Logf("%d agents, %s: %+v", n, event.name, got)
