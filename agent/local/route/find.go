@@ -257,7 +257,7 @@ func (r *Router) addresses(others int) []string {
 	for _, address := range r.cfg.Raft.OtherMembers() {
 		add(address)
 	}
-	for _, m := range r.likelyVoters(others) {
+	for _, m := range r.likelyVoters(r.cfg.Gossip.Agents(), others) {
 		add(m.Address)
 	}
 	return out
@@ -266,9 +266,8 @@ func (r *Router) addresses(others int) []string {
 // likelyVoters returns possible voters from gossip: first agents that have answered as Raft
 // members, then agents that may run Raft, then a sample of the rest, whose size is limited by
 // others. A group that is too large is sampled at random.
-func (r *Router) likelyVoters(others int) []Agent {
+func (r *Router) likelyVoters(members []Agent, others int) []Agent {
 	var known, possible, rest []Agent
-	members := r.cfg.Gossip.Agents()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, m := range members {

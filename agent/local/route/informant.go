@@ -27,34 +27,44 @@ func (r *Router) informantTime() time.Duration { return r.cfg.Sessions.ShortestT
 // Informant returns the only server that this agent should ask about the cluster while it reaches no leader. The
 // result is false if it may ask all.
 func (r *Router) Informant() (address string, ok bool) {
+	address, _, ok = r.informantAmong()
+	return address, ok
+}
+
+// informantAmong also returns the number of living agents.
+func (r *Router) informantAmong() (address string, living int, ok bool) {
 	if r.cfg.Raft.Runs() {
-		return "", false
+		return "", 0, false
 	}
-	living, dead := 0, make(map[string]bool)
-	for _, a := range r.cfg.Gossip.Agents() {
-		if a.Dead {
-			dead[a.Address] = true
-		} else {
+	agents := r.cfg.Gossip.Agents()
+	for _, a := range agents {
+		if !a.Dead {
 			living++
 		}
 	}
 	if living < crowdFrom {
-		return "", false
+		return "", living, false
 	}
-	servers := slices.DeleteFunc(r.addresses(0), func(at string) bool { return dead[at] })
-	return r.informant.choose(servers, r.informantTime())
+	var servers []string
+	for _, a := range r.likelyVoters(agents, 0) {
+		if !a.Dead {
+			servers = append(servers, a.Address)
+		}
+	}
+	address, ok = r.informant.choose(servers, r.informantTime())
+	return address, living, ok
 }
 
 // askInformant is like findLeader. It returns nil if this agent may ask all servers.
 func (r *Router) askInformant(ctx context.Context, above uint64) *poll {
-	at, ok := r.Informant()
+	at, agents, ok := r.informantAmong()
 	if !ok {
 		return nil
 	}
 	p := r.findLeader(ctx, []string{at}, 1, above)
 	p.partial = true
 	unanswered := r.asker.pathTo(at).unansweredSince
-	silenceMax := informantSilence + time.Duration(len(r.cfg.Gossip.Agents()))*informantSilencePerAgent
+	silenceMax := informantSilence + time.Duration(agents)*informantSilencePerAgent
 	switch {
 	case slices.Contains(p.useless, at):
 		r.informant.replace(at)
