@@ -115,6 +115,14 @@ func TestCheckers(t *testing.T) {
 			s.finishFounding()
 			s.w.checks.tell(read{lock: "x", token: 1, index: s.index, began: s.w.Now(), over: true})
 		}, ""},
+		{"a session outlives its lease in a cluster that an older program has founded", func(s *teller) {
+			s.w.checks.lease.old = true
+			s.hold("x", "ann", nil)
+			s.w.checks.tell(read{lock: "x", token: 1, index: s.index, over: true})
+			time.Sleep(3 * time.Second)
+			s.hold("y", "bob", nil)
+			s.w.checks.tell(read{lock: "x", token: 1, index: s.index, began: s.w.Now(), over: true})
+		}, "checker lease: x is held with token 1, 3s after its lease"},
 		{"the answer to a read comes after the next entry", func(s *teller) {
 			s.finishFounding()
 			s.hold("x", "ann", nil)
@@ -302,8 +310,16 @@ func TestCheckers(t *testing.T) {
 		{"a deadline is told by a longer TTL than is asked for", func(s *teller) {
 			s.says(holdsUntil(time.Minute))
 			s.w.checks.tell(heard{s, &api.SessionRequest{Request: &api.SessionRequest_SetTtl{SetTtl: &api.SetTTL{Seq: 8, TtlNanos: uint64(time.Second)}}}})
+			time.Sleep(time.Nanosecond)
 			s.says(leaseUntil(s.w.Now(), 2*time.Minute))
 		}, "it had asked for a TTL of 1s"},
+		{"a deadline is queued before a smaller TTL is handled, and written after it", func(s *teller) {
+			s.says(holdsUntil(time.Minute))
+			queued := leaseUntil(s.w.Now(), 2*time.Minute)
+			s.w.checks.tell(heard{s, &api.SessionRequest{Request: &api.SessionRequest_SetTtl{SetTtl: &api.SetTTL{Seq: 8, TtlNanos: uint64(time.Second)}}}})
+			time.Sleep(time.Second)
+			s.says(queued)
+		}, ""},
 		{"one grant answers two calls", func(s *teller) {
 			for range 2 {
 				s.w.checks.tell(answered{s.w.checks.asks(soul{"ann"}, "x"), 1})

@@ -29,17 +29,20 @@ type words struct {
 	given map[uint64]bool
 	// shorter are the TTLs that the application has requested and that are not answered
 	// yet.
-	shorter map[uint64]time.Duration
+	shorter map[uint64]askedTTL
 	// listed is what the application has named in a list that goes on in the next message.
 	listed map[uint64]bool
 }
+
+// askedTTL is a request for a TTL, and the host's clock when the agent received it.
+type askedTTL struct{ ttl, at time.Duration }
 
 func (c *wordCheck) name() string { return "word" }
 
 func (c *wordCheck) see(_ time.Duration, o any) string {
 	switch o := o.(type) {
 	case streamBegan:
-		c.streams[o.stream] = &words{to: o.to, clock: o.clock, holds: map[uint64]time.Duration{}, given: map[uint64]bool{}, shorter: map[uint64]time.Duration{}, listed: map[uint64]bool{}}
+		c.streams[o.stream] = &words{to: o.to, clock: o.clock, holds: map[uint64]time.Duration{}, given: map[uint64]bool{}, shorter: map[uint64]askedTTL{}, listed: map[uint64]bool{}}
 	case streamEnded:
 		delete(c.streams, o.stream)
 	case heard:
@@ -76,7 +79,7 @@ func (w *words) heard(r *api.SessionRequest) {
 		maps.DeleteFunc(w.holds, func(seq uint64, _ time.Duration) bool { return !w.listed[seq] })
 		clear(w.listed)
 	case *api.SessionRequest_SetTtl:
-		w.shorter[r.SetTtl.Seq] = time.Duration(r.SetTtl.TtlNanos)
+		w.shorter[r.SetTtl.Seq] = askedTTL{time.Duration(r.SetTtl.TtlNanos), w.clock()}
 	}
 }
 
@@ -125,9 +128,11 @@ func (w *words) renewed(v, clock time.Duration) string {
 		}
 		w.holds[seq] = max(was, v)
 	}
-	for _, ttl := range w.shorter {
-		if v > lease.HolderDeadline(clock, ttl) {
-			return fmt.Sprintf("%s is told at %v of a deadline of %v; it had asked for a TTL of %v", w.to, clock, v, ttl)
+	for _, asked := range w.shorter {
+		// A deadline that the agent had queued before it handled the request may be written after it. The client
+		// limits that one (SetTTL in session.proto).
+		if clock > asked.at && v > lease.HolderDeadline(clock, asked.ttl) {
+			return fmt.Sprintf("%s is told at %v of a deadline of %v; it had asked for a TTL of %v", w.to, clock, v, asked.ttl)
 		}
 	}
 	return ""

@@ -144,14 +144,15 @@ func (c *Cluster) awaitsVersion(m *Member) bool {
 // served opens a session for a, and takes each lock for a moment. It returns an error if
 // that does not work before ctx ends.
 func (s *Schedule) served(ctx context.Context, a *App, first int) error {
-	terms, began := s.c.W.Terms(), s.c.W.Now()
+	terms := s.c.W.Terms()
 	for a.Open(ctx, scheduleTTLs[2]) != nil {
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("no session: %w", err)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	openedInFailover := s.c.W.Terms() > terms && s.c.W.Now()-began > scheduleTTLs[2]
+	// A new leader restarts the lease, on a clock that may be 1% fast.
+	outlastedLease := s.c.W.ledFor(terms) > scheduleTTLs[2]*99/100
 	for i := range scheduleLocks {
 		name := fmt.Sprintf("lock%d", (first+i)%scheduleLocks)
 		h, err := a.Lock(ctx, name)
@@ -159,7 +160,7 @@ func (s *Schedule) served(ctx context.Context, a *App, first int) error {
 			time.Sleep(100 * time.Millisecond)
 			h, err = a.Lock(ctx, name)
 		}
-		if i == 0 && openedInFailover && errors.Is(err, raftlock.ErrSessionEnded) {
+		if i == 0 && outlastedLease && errors.Is(err, raftlock.ErrSessionEnded) {
 			// The old leader's entry opened the session, and the new one needed a whole TTL to commit the repeat.
 			return s.served(ctx, s.c.StartApp(a.m, a.Name+"+"), first)
 		}

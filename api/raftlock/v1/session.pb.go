@@ -1530,7 +1530,8 @@ func (x *Release) GetCause() HoldEnd {
 }
 
 // SetTTL changes the session's TTL. To lower it, the client must shorten its holder deadlines
-// first.
+// first. Until the answer, it must also shorten each deadline that it receives, because the agent
+// may have computed that from the old TTL.
 type SetTTL struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
