@@ -84,16 +84,23 @@ func ScheduleConfig() ClusterConfig {
 }
 
 // ConfigOf returns the configuration of the cluster for the seed's schedule. With RAFTLOCK_FAR=1,
-// every schedule is a far one (far.go).
+// every schedule is a far one (far.go). With RAFTLOCK_TCP=1, all that can do so use the real transports.
 func ConfigOf(w *World) ClusterConfig {
-	if os.Getenv("RAFTLOCK_FAR") == "1" {
-		return varied(w, FarConfig(w))
+	cfg := ScheduleConfig()
+	switch {
+	case os.Getenv("RAFTLOCK_FAR") == "1":
+		cfg = FarConfig(w)
+	case modeOf(w) == replacement:
+		cfg = ReplacementConfig(w)
 	}
-	if modeOf(w) == replacement {
-		return varied(w, ReplacementConfig(w))
-	}
-	return varied(w, ScheduleConfig())
+	// An older program is imitated by the simulated transport (upgrade.go).
+	cfg.TCP = !cfg.Old && (w.Rand("transport").IntN(schedulesPerTCP) == 0 || os.Getenv("RAFTLOCK_TCP") == "1")
+	return varied(w, cfg)
 }
+
+// schedulesPerTCP says that one schedule in so many uses the real transports. It is no more because fewer faults
+// apply to them (tcp.go).
+const schedulesPerTCP = 8
 
 // RunSchedule runs the seed's schedule on a new cluster, and checks everything.
 func RunSchedule(c *Cluster) *Schedule {
@@ -127,7 +134,8 @@ func run(c *Cluster, asks mode, pace time.Duration, ttls []time.Duration, troubl
 	plan := s.plan()
 	defer func() {
 		if c.W.tb.Failed() {
-			c.W.tb.Logf("%s, %d sidecars, patient voter %t, QueueMax %d; %s", s.Mode, c.cfg.Sidecars, c.cfg.Patient, c.cfg.QueueMax, table(plan))
+			c.W.tb.Logf("%s, %d sidecars, patient voter %t, QueueMax %d, TCP %t; %s",
+				s.Mode, c.cfg.Sidecars, c.cfg.Patient, c.cfg.QueueMax, c.cfg.TCP, table(plan))
 		}
 	}()
 	if s.far() {

@@ -128,6 +128,9 @@ func (x *totals) add(s *Schedule) {
 	if s.far() {
 		x.far++
 	}
+	if s.c.cfg.TCP {
+		x.events["real transports"]++
+	}
 	x.virtual += s.c.W.Now()
 	x.events[string(s.Mode)]++
 	if s.Mode == liveness {
@@ -197,7 +200,7 @@ func (x *totals) require(t *testing.T) {
 		"plain holds": 800, "renewed plain": 5000, "reads": 10000, "stopped for long": 10,
 		"converted": 250, "kept for a minimum time": 80, "changes told": 2000, "holds by lines": 500, "lost by lines": 10,
 		"shared plain holds": 2000, "patient leaders": 20, "failed: queue full": 150, "failed: rate limited": 70,
-		"waits resumed": 300, "repeats suppressed": 130, "waiters served": 80, string(wildClocks): 4,
+		"waits resumed": 300, "repeats suppressed": 130, "waiters served": 80, string(wildClocks): 4, "real transports": 4,
 		"aimed cut": 5, "aimed restart from": 5, "aimed restart from, sent": 5, "aimed restart to": 5,
 	} {
 		if x.events[what]*100 < percent*x.n {

@@ -25,7 +25,8 @@ func (m *Member) newAgent(inc *incarnation, cfg agent.Config) (*agent.Agent, err
 	cfg.Network = client
 	cfg.Transport = func(raft.ServerID) raft.Transport {
 		stream := func(p link.Protocol) raftStream { return raftStream{mux.Raft(p), p, inc, withHandshake(connect)} }
-		return hraft.NewTransport(hraft.Streams{Library: stream(link.RaftLibrary), Appends: stream(link.RaftAppends)}, nil, cfg.Log)
+		address := func(id raft.ServerID) (string, bool) { return cfg.Gossip.Address(string(id)) }
+		return hraft.NewTransport(hraft.Streams{Library: stream(link.RaftLibrary), Appends: stream(link.RaftAppends)}, address, cfg.Log)
 	}
 	a, err := agent.New(cfg)
 	if err != nil {
