@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // missPromotion stops one of three voters, drains another, and then kills the leader. It returns the voter
@@ -77,4 +78,23 @@ func TestStoryMajorityElectsNoLeader(t *testing.T) {
 		stale.Host.Crash()
 		c.must("a recovery without a majority", look(promoted))
 	}, withOneStandby)
+}
+
+// On a slow disk, the stale voter needs so long that the candidate asks again on a new connection.
+func TestStoryStaleVoterOnASlowDisk(t *testing.T) {
+	needs.Slow(t)
+	for _, sync := range []time.Duration{1500 * time.Millisecond, 2 * time.Second} {
+		t.Run(sync.String(), func(t *testing.T) {
+			story(t, func(c *Cluster) {
+				time.Sleep(5 * time.Second)
+				c.settledLeader()
+				stale, _ := c.missPromotion()
+				stale.Host.Restart()
+				stale.Host.Disk.SetDelay(sync)
+				began := c.W.Now()
+				c.WaitLeader(22 * sync) // about 17 syncs, and at least 30 if the repeat is refused
+				t.Logf("at %v a sync, the election took %v", sync, c.W.Now()-began)
+			}, func(cfg *ClusterConfig) { *cfg = clusterOnRealDisks(3) }, withOneStandby)
+		})
+	}
 }

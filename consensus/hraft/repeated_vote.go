@@ -1,6 +1,7 @@
 package hraft
 
 import (
+	"bytes"
 	"context"
 	"reflect"
 	"time"
@@ -18,7 +19,22 @@ import (
 // the first answer. A much later one may be from a server that was restored from a backup meanwhile.
 const repeatWithin = time.Second
 
-// givenVote is the last vote that this server has granted to a candidate with an id.
+// WithoutID returns a copy of a request for which the library does not consult the voter's configuration. The id
+// moves to the field Candidate, which the library ignores beside Addr. So the requests of two candidates at one
+// address still differ.
+func WithoutID(q *raft.RequestVoteRequest) *raft.RequestVoteRequest {
+	anonymous := *q
+	anonymous.ID, anonymous.Candidate = nil, q.ID
+	return &anonymous
+}
+
+// namesCandidate reports whether a request has its sender's id. Up to 0.11.0, one for a stale voter has only
+// the address, in both fields.
+func namesCandidate(q *raft.RequestVoteRequest) bool {
+	return len(q.ID) > 0 || len(q.Candidate) > 0 && !bytes.Equal(q.Candidate, q.Addr)
+}
+
+// givenVote is the last vote that this server has granted to a candidate that it can tell from others.
 type givenVote struct {
 	request *raft.RequestVoteRequest
 	answer  raft.RPCResponse
@@ -37,7 +53,7 @@ func (r *receiver) deliverVote(ctx context.Context, q *raft.RequestVoteRequest, 
 	}
 	select {
 	case answer := <-answers:
-		if a, ok := answer.Response.(*raft.RequestVoteResponse); ok && a.Granted && len(q.ID) > 0 {
+		if a, ok := answer.Response.(*raft.RequestVoteResponse); ok && a.Granted && namesCandidate(q) {
 			r.vote = givenVote{q, answer, time.Now()}
 		}
 		candidate <- answer // the library's transport has left room for it

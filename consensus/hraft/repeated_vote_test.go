@@ -13,13 +13,16 @@ func TestRepeatedRequestGetsTheSameVote(t *testing.T) {
 		first, second string // the candidates' ids
 		index         uint64 // of the second request
 		after         time.Duration
+		stale         bool // the requests are for a stale voter
 		granted       bool
 	}{
-		"the same":          {first: "a", second: "a", granted: true},
-		"another candidate": {first: "a", second: "b"},
-		"another log":       {first: "a", second: "a", index: 1},
-		"without an id":     {},
-		"much later":        {first: "a", second: "a", after: repeatWithin},
+		"the same":                      {first: "a", second: "a", granted: true},
+		"another candidate":             {first: "a", second: "b"},
+		"another log":                   {first: "a", second: "a", index: 1},
+		"without an id":                 {},
+		"to a stale voter":              {first: "a", second: "a", stale: true, granted: true},
+		"from another to a stale voter": {first: "a", second: "b", stale: true},
+		"much later":                    {first: "a", second: "a", after: repeatWithin},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -36,6 +39,10 @@ func TestRepeatedRequestGetsTheSameVote(t *testing.T) {
 				ask := func(id string, index uint64) bool {
 					answers := make(chan raft.RPCResponse, 1)
 					q := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(id), Addr: []byte("here:1")}, Term: 2, LastLogIndex: index}
+					q.Candidate = q.Addr // as the library does
+					if c.stale {
+						q = WithoutID(q)
+					}
 					r.deliverVote(t.Context(), q, answers)
 					return (<-answers).Response.(*raft.RequestVoteResponse).Granted
 				}
