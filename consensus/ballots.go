@@ -191,9 +191,11 @@ func (n *Node) Electing() bool {
 }
 
 const (
+	// syncsPerVote is how many syncs it takes to store a term and a vote.
+	syncsPerVote = 4
 	// syncsPerElection is how many syncs an election with unverified votes waits for, one after the other:
-	// two for an unused term, and four for the votes.
-	syncsPerElection = 6
+	// two for an unused term, and those for the votes.
+	syncsPerElection = 2 + syncsPerVote
 	// diskDelayMax is the slowest disk with which a ballot can be won in its time.
 	diskDelayMax = 2500 * time.Millisecond
 	// diskHangsFrom is the delay from which a disk counts as hung. It is above diskDelayMax, so that one slow

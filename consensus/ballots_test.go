@@ -210,28 +210,37 @@ func TestUnverifiedVoteDoesNotCountInAnOrdinaryTerm(t *testing.T) {
 	})
 }
 
+// forgetEntry commits the lock "kept" on three of five voters. It then stops the leader, and restores the first follower
+// from an earlier backup. It returns the old leader, and the one server that still has the entry.
+func (c *cluster) forgetEntry(t *testing.T) (old, remembers *member) {
+	old, l := c.leader()
+	f := c.followers(old)
+	restored, remembers := f[0], f[1]
+	time.Sleep(2 * time.Second)
+	backup := restored.image(t)
+	for _, m := range f[2:] {
+		c.net.Cut(m.addr, c.addrs(m)...)
+	}
+	mustPropose(t, l, "kept")
+	c.net.Change(func() { c.net.Timeout = 100 * time.Millisecond }) // or stopping would wait for the lost messages
+	time.Sleep(10 * time.Second)
+	c.stop(restored)
+	c.stop(old)
+	c.net.Change(func() { c.net.Timeout = 10 * time.Second })
+	c.net.Heal()
+	c.restore(restored, backup)
+	return old, remembers
+}
+
 // Five voters have slow disks. The leader is gone, and only one other server has the last entry, because a
 // third was restored. That server needs several tries, which take longer than ten election timeouts.
 func TestLongerLogGetsItsTriesOnSlowDisks(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := patientCluster(t, 5)
 		defer c.closePatient()
-		old, l := c.leader()
+		old, remembers := c.forgetEntry(t)
 		f := c.followers(old)
-		restored, remembers := f[0], f[1]
-		time.Sleep(2 * time.Second)
-		backup := restored.image(t)
-		for _, m := range f[2:] {
-			c.net.Cut(m.addr, c.addrs(m)...)
-		}
-		mustPropose(t, l, "kept")
-		c.net.Change(func() { c.net.Timeout = 100 * time.Millisecond }) // or stopping would wait for the lost messages
-		time.Sleep(10 * time.Second)
-		c.stop(restored)
-		c.stop(old)
-		c.net.Change(func() { c.net.Timeout = 10 * time.Second })
-		c.net.Heal()
-		c.restore(restored, backup)
+		restored := f[0]
 		for _, m := range f {
 			m.setWriteTime(800 * time.Millisecond)
 		}

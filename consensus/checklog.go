@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -9,7 +10,8 @@ import (
 
 // unverifiedTimeouts is how many election timeouts a server with an unverified log (see verification.go)
 // withholds its vote at most for each reason, so that a server with a newer log can win. For a newer
-// log, it waits ten times Node.electionTime instead, which is longer on slow disks.
+// log, it waits ten times Node.electionTime instead, which is longer on slow disks, unless that server's
+// own disk is too slow to win (mayWin).
 const unverifiedTimeouts = 10
 
 // CheckLog reports whether this server's vote counts for a candidate. If this server's log is unverified (it
@@ -62,9 +64,43 @@ func (n *Node) compareLogs(ctx context.Context, c Candidate) logCheck {
 	d := logCheck{fewVoters: !n.majorityAnswered(members, answers), electionTime: n.electionTime(answers)}
 	for id, a := range answers {
 		isVoter := hasVoter(c.Members, id) || !a.Standby
-		d.longerLog = d.longerLog || isVoter && a.LogEnd.Compare(c.LogEnd) > 0
+		if isVoter && a.LogEnd.Compare(c.LogEnd) > 0 && n.mayWin(id, a.DiskDelay) {
+			d.longerLog = true
+		}
 	}
 	return d
+}
+
+// slowDisks has the voters with a longer log whose latest answers all named a disk that is too slow to win.
+type slowDisks struct {
+	mu   sync.Mutex // guards seen
+	seen map[ServerID]period
+}
+
+type period struct{ first, last time.Time }
+
+// mayWin records the disk's delay of a voter with a longer log, and reports whether that voter is worth waiting
+// for. It is not once its disk has been too slow for unverifiedTimeouts. One slow write proves nothing.
+func (n *Node) mayWin(id ServerID, delay time.Duration) bool {
+	disks, now, timeout := &n.verification.slowDisks, time.Now(), n.cfg.ElectionTimeout
+	disks.mu.Lock()
+	defer disks.mu.Unlock()
+	if syncsPerVote*delay < ballotTimeouts*timeout {
+		delete(disks.seen, id)
+		return true
+	}
+	// The pause between two answers can be a whole ballot. A much longer one says nothing about the disk.
+	maps.DeleteFunc(disks.seen, func(_ ServerID, p period) bool { return now.Sub(p.last) > lateTimeouts*timeout })
+	slow, known := disks.seen[id]
+	if !known {
+		slow.first = now
+	}
+	slow.last = now
+	if disks.seen == nil {
+		disks.seen = make(map[ServerID]period)
+	}
+	disks.seen[id] = slow
+	return now.Sub(slow.first) < unverifiedTimeouts*timeout
 }
 
 // majorityAnswered reports whether most of the voters among servers have answered. This server needs no answer.

@@ -87,6 +87,7 @@ type verification struct {
 	// Timers for the two reasons to withhold a vote: another voter has a newer log than the
 	// candidate, or too few voters answer (see CheckLog).
 	longerLog, fewVoters reasonToWait
+	slowDisks            slowDisks
 }
 
 // LogVerified reports whether this server's log is known to have lost no committed entries, as it

@@ -2,12 +2,15 @@ package sim
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlock/raftlock/tests/needs"
 )
 
 // All disks are so slow that no voter counts, so a drained leader stays. The followers can be
@@ -104,4 +107,34 @@ func TestStoryFastMajorityWaitsForNoSlowVote(t *testing.T) {
 			c.Fatal("the vote did not split")
 		}
 	}, asShipped(3))
+}
+
+// Two voters restart on fast disks. The third has the longest log, and a disk with which it cannot win. That disk
+// has been sick for a while, or falls sick just as the others return.
+func TestStorySickDiskWithTheLongestLog(t *testing.T) {
+	needs.Slow(t)
+	for _, sync := range []time.Duration{2600 * time.Millisecond, 3500 * time.Millisecond, 4900 * time.Millisecond} {
+		for _, sickFor := range []time.Duration{0, 8 * time.Second} {
+			t.Run(fmt.Sprintf("%v for %v", sync, sickFor), func(t *testing.T) {
+				story(t, func(c *Cluster) {
+					time.Sleep(5 * time.Second)
+					sick, _, others := c.settledLeader()
+					load := c.lightLoad()
+					for _, m := range others {
+						m.Host.Crash()
+					}
+					time.Sleep(time.Second)
+					load.stop()
+					sick.Host.Disk.SetDelay(sync)
+					time.Sleep(sickFor)
+					for _, m := range others {
+						m.Host.Restart()
+					}
+					began := c.W.Now()
+					c.waitLeads(30*time.Second, others...)
+					t.Logf("the election took %v", c.W.Now()-began)
+				}, func(cfg *ClusterConfig) { *cfg = clusterOnRealDisks(3) })
+			})
+		}
+	}
 }
