@@ -52,7 +52,7 @@ type ballot struct {
 	answered []Server
 	// prolonged is true while there is a reason to wait. failed is true once the library has given up.
 	prolonged, failed bool
-	preVotes          preVotes
+	preVotes          tally
 }
 
 type lateAnswer struct {
@@ -106,6 +106,14 @@ func (bs *ballots) ended(b *ballot, id ServerID, err error) {
 	}
 }
 
+// count adds a pre-vote that counts to its ballot's tally, and returns the last word on it.
+func (bs *ballots) count(b *ballot, v verdict, majority int, termUnused bool) verdict {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	b.preVotes, v = b.preVotes.add(v, majority, termUnused)
+	return v
+}
+
 // forgetLate is called while there is a leader. Whatever made answers late has then gone.
 func (bs *ballots) forgetLate() {
 	bs.mu.Lock()
@@ -113,15 +121,19 @@ func (bs *ballots) forgetLate() {
 	clear(bs.late)
 }
 
-// extraTime returns how much more time than usual a voter gets, or with an empty id, the slowest one.
-func (bs *ballots) extraTime(id ServerID) (extra time.Duration) {
+// extraTime returns how much more time than usual a voter gets.
+func (bs *ballots) extraTime(id ServerID) time.Duration { return bs.extraTimes()[id] }
+
+// extraTimes returns the extra time of each voter that gets any.
+func (bs *ballots) extraTimes() map[ServerID]time.Duration {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
+	extra := make(map[ServerID]time.Duration)
 	for voter, a := range bs.late {
 		if time.Since(a.at) > lateTimeouts*bs.timeout {
 			delete(bs.late, voter)
-		} else if id == "" || id == voter {
-			extra = max(extra, a.took)
+		} else {
+			extra[voter] = a.took
 		}
 	}
 	return extra
@@ -219,7 +231,10 @@ func (n *Node) electionTime(voters map[ServerID]Voter) time.Duration {
 			delays = append(delays, v.DiskDelay)
 		}
 	}
-	extra := n.ballots.extraTime("")
+	var extra time.Duration
+	for _, late := range n.ballots.extraTimes() {
+		extra = max(extra, late)
+	}
 	for _, delay := range delays {
 		if delay < diskHangsFrom {
 			extra = max(extra, syncsPerElection*min(delay, diskDelayMax))

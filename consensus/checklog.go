@@ -23,24 +23,24 @@ func (n *Node) CheckLog(ctx context.Context, c Candidate) LogStatus {
 	case n.LogVerified():
 		return LogVerified
 	case !n.started.Load():
-		return LogSuspect // raft is starting
+		return LogUnknown // raft is starting
 	}
 	return n.statusAfterTimeouts(n.compareLogs(ctx, c))
 }
 
-// logCheck has the reasons to withhold an unverified vote.
+// logCheck has the two conditions for an unverified vote.
 type logCheck struct {
-	longerLog, fewVoters bool
-	electionTime         time.Duration
+	noLongerLog, majority bool
+	electionTime          time.Duration
 }
 
-// statusAfterTimeouts waives each reason after unverifiedTimeouts, because it could block elections forever: the
+// statusAfterTimeouts waives each condition after unverifiedTimeouts, because it could block elections forever: the
 // server with the newer log may be unable to win, or the network may be partitioned.
 func (n *Node) statusAfterTimeouts(d logCheck) LogStatus {
-	if d.longerLog && n.verification.longerLog.mustWait(unverifiedTimeouts*d.electionTime) {
+	if !d.noLongerLog && n.verification.longerLog.mustWait(unverifiedTimeouts*d.electionTime) {
 		return LogSuspect
 	}
-	if d.fewVoters && n.verification.fewVoters.mustWait(unverifiedTimeouts*n.cfg.ElectionTimeout) {
+	if !d.majority && n.verification.fewVoters.mustWait(unverifiedTimeouts*n.cfg.ElectionTimeout) {
 		return LogSuspect
 	}
 	return LogBestKnown
@@ -61,11 +61,11 @@ func (n *Node) compareLogs(ctx context.Context, c Candidate) logCheck {
 		}
 	}
 	answers := n.askMembers(ctx, members, n.farthest(), n.verification.fewVoters.isOver(unverifiedTimeouts*n.cfg.ElectionTimeout))
-	d := logCheck{fewVoters: !n.majorityAnswered(members, answers), electionTime: n.electionTime(answers)}
+	d := logCheck{noLongerLog: true, majority: n.majorityAnswered(members, answers), electionTime: n.electionTime(answers)}
 	for id, a := range answers {
 		isVoter := hasVoter(c.Members, id) || !a.Standby
 		if isVoter && a.LogEnd.Compare(c.LogEnd) > 0 && n.mayWin(id, a.DiskDelay) {
-			d.longerLog = true
+			d.noLongerLog = false
 		}
 	}
 	return d

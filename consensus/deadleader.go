@@ -19,8 +19,8 @@ import (
 // false alarm costs only one needless election.
 //
 // Such an election skips the pre-vote, and with it the switch to an unused term that protects
-// against restored disks (newterm.go). RequestVote therefore counts only votes of servers with a
-// verified log.
+// against restored disks (newterm.go). So only the votes of servers with a verified log
+// count (verdict.go).
 
 // Voters stagger their elections to avoid a split vote. Each waits ElectionTimeout/turnsPerTimeout
 // for every voter ranked ahead of it (see Node.turn). Far voters add tripsPerTurn round trips: the voter

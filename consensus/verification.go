@@ -12,7 +12,7 @@ import (
 //
 // After each start, a voter's log is therefore "unverified" until it has caught up with a leader.
 // Until then, its vote counts only if no reachable voter has a newer log than the candidate
-// (checklog.go). Candidates check this for each vote (election.go). A leader elected with such a
+// (checklog.go). Candidates check this for each vote (verdict.go). A leader elected with such a
 // vote uses a never-used term (newterm.go), and advances the fencing token counter past any lost
 // grants (jumptokens.go). A server also never truncates entries that it has applied
 // (lostentries.go).
@@ -25,9 +25,12 @@ import (
 type LogStatus int
 
 const (
+	// LogUnknown means that the server was not asked, has not answered, is still starting, or has named a
+	// status that this release does not know. The vote is ignored.
+	LogUnknown LogStatus = iota
 	// LogVerified means that the log is verified: the server has caught up with a leader since it
 	// started, or had no entries to lose. Its vote counts.
-	LogVerified LogStatus = iota
+	LogVerified
 	// LogSuspect means that the log may have lost entries in a disk restore, and another server
 	// may have a newer log than the candidate. The vote is ignored.
 	LogSuspect
@@ -55,7 +58,7 @@ type Candidate struct {
 type Voter struct {
 	// LogEnd is zero if the voter runs a version that does not report it.
 	LogEnd LogEnd
-	// Log says whether the vote counts for the candidate named in the request. It is LogVerified
+	// Log says whether the vote counts for the candidate named in the request. It is LogUnknown
 	// if none was named.
 	Log LogStatus
 	// Standby is true if the server does not vote according to its own configuration.

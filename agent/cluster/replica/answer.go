@@ -41,6 +41,9 @@ func (s *Server) AnswerTerm(ctx context.Context, q *linkpb.Term) *linkpb.TermAns
 	}
 	out, node := s.Term(), s.Node()
 	out.Unreachable = unreachable
+	if q.GetCandidate() != nil {
+		out.Memory = memoryOf(consensus.LogUnknown) // the server may have stopped since Term
+	}
 	if node == nil || !q.GetElection() {
 		return out
 	}
@@ -52,19 +55,24 @@ func (s *Server) AnswerTerm(ctx context.Context, q *linkpb.Term) *linkpb.TermAns
 		for _, m := range q.CandidateMembers {
 			candidate.Members = append(candidate.Members, consensus.Server{ID: consensus.ServerID(m.ServerId), Address: m.Address, Voter: m.Voter})
 		}
-		status := node.CheckLog(ctx, candidate)
-		for theirs, ours := range logStatuses {
-			if ours == status {
-				out.Memory = theirs
-			}
-		}
+		out.Memory = memoryOf(node.CheckLog(ctx, candidate))
 	}
 	return out
 }
 
-// logStatuses maps the wire values for whether a voter has verified its log. Callers must check that
-// the key exists: a value from a newer version must count as unverified, but the zero value means
-// verified.
+// memoryOf returns a status as it is sent. On the wire, zero means verified, so a status that has no value there
+// must not be left unset.
+func memoryOf(status consensus.LogStatus) linkpb.Memory {
+	for theirs, ours := range logStatuses {
+		if ours == status {
+			return theirs
+		}
+	}
+	return linkpb.Memory_MEMORY_DOUBTED
+}
+
+// logStatuses maps the wire values for whether a voter has verified its log. For the value of a later release, it
+// gives consensus.LogUnknown.
 var logStatuses = map[linkpb.Memory]consensus.LogStatus{
 	linkpb.Memory_MEMORY_WHOLE:      consensus.LogVerified,
 	linkpb.Memory_MEMORY_DOUBTED:    consensus.LogSuspect,

@@ -35,9 +35,9 @@ func (s *Server) AskVoter(ctx context.Context, server consensus.ServerID, addres
 	if err != nil {
 		return consensus.Voter{}, err
 	}
-	status, known := logStatuses[t.Memory]
-	if !known {
-		status = consensus.LogSuspect
+	status := consensus.LogUnknown
+	if candidate != nil {
+		status = logStatuses[t.Memory]
 	}
 	return consensus.Voter{
 		LogEnd:   consensus.LogEnd{Term: t.LogEnd.GetTerm(), Index: t.LogEnd.GetIndex()},
