@@ -4,8 +4,8 @@
 // the stores here, and hands them to consensus.)
 //
 // Adapters fit the library to its surroundings: its configuration (config.go), its files
-// (stores.go), its connections (transport.go) and its log output (log*.go). wrap_*.go
-// have the transport and the stores as the library gets them, with the repairs inside.
+// (stores.go), its connections (transport.go) and its log output (log*.go). wrap_*.go and
+// stable_store.go have the transport and the stores as the library gets them, with the repairs inside.
 // journal*.go makes it cheap to store new entries, and appends*.go to send them. compaction.go,
 // space.go and shrink.go limit the space that the stores take. early_append.go, early_vote.go and
 // busy_follower.go let the protocol go on while a disk writes.

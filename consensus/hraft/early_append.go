@@ -117,8 +117,27 @@ func (u *unwritten) get(index uint64, l *raft.Log) bool {
 	return false
 }
 
+// AppendEntries sends entries of the log until they are answered, and returns when the leader has stored them
+// too. raft sends its heartbeats by the same method; those are sent only once.
+func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+	if isHeartbeat(q) {
+		return t.preVoting.AppendEntries(id, to, q, a)
+	}
+	q.Entries = t.of.entriesToSend(q) // the library continues after the last one in q
+	if err := t.sendUntilAnswered(id, to, q, a); err != nil {
+		return err
+	}
+	return t.of.answeredEntries(q.Entries)
+}
+
+// isHeartbeat reports whether q is a heartbeat: it has no entries and no previous index.
+func isHeartbeat(q *raft.AppendEntriesRequest) bool {
+	return q.PrevLogEntry == 0 && len(q.Entries) == 0
+}
+
 // answeredEntries holds back a follower's acknowledgement until the leader's own disk has the
-// entries too. It returns the error if a write has failed.
+// entries too. It returns the error if a write has failed. Every way of sending entries must call it: AppendEntries,
+// and the pipeline.
 func (r *Raft) answeredEntries(entries []*raft.Log) error {
 	if len(entries) == 0 {
 		return nil

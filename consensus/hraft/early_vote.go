@@ -1,17 +1,15 @@
 package hraft
 
 import (
-	"errors"
 	"math"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
 
 // A candidate writes its new term and its own vote while the voters write theirs. The library asks for
 // votes only after those writes have returned. So on a candidate they return at once, and a goroutine
-// makes them. That halves an election on slow disks. It also keeps the votes from splitting, because the
-// others learn of the candidate before they become candidates too.
+// makes them (stable_store.go). That halves an election on slow disks. It also keeps the votes from
+// splitting, because the others learn of the candidate before they become candidates too.
 //
 // The library then counts the candidate's vote before the disk has it. Two rules make that safe:
 //
@@ -23,51 +21,15 @@ import (
 //
 // Tests: those in early_vote_test.go.
 
-// voteWriteMax is how long a write of a term or a vote may take before the disk counts as hung.
-const voteWriteMax = messageTimeout / 2
-
-// storeTerm stores the term that the library is about to adopt.
-func (s stableStore) storeTerm(term uint64) error {
-	r, now := s.of, s.of.running.Load()
-	switch {
-	case now == nil:
-	case term == now.CurrentTerm(): // a candidate has heard from the leader of its term
-		return s.skip(StoredTerm)
-	case now.State() == raft.Candidate && r.hasOtherVoters(now):
-		// If a write fails, failStop ends the goroutine and stops the server.
-		if r.inBackground(nil, func() { _ = errors.Join(s.write(StoredTerm, term), s.write(storedVoteTerm, term)) }) {
-			r.ownVote = term
-			return nil
-		}
+// RequestVote asks a server for its vote. It returns when this server's own vote is stored. Without that, a
+// term could have two leaders.
+func (t transport) RequestVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
+	t.of.stopIgnoringHeartbeats(q)
+	err := t.preVoting.RequestVote(id, to, q, a)
+	if err != nil {
+		return err
 	}
-	return s.write(StoredTerm, term)
-}
-
-// write stores a term, or the term of a vote.
-func (s stableStore) write(key string, term uint64) error {
-	begin := time.Now()
-	s.of.votingUntil.Store(new(begin.Add(voteWriteMax)))
-	err := s.of.writes.write("set "+key, func() error { return s.StableStore.SetUint64([]byte(key), term) })
-	until := time.Now()
-	if key == storedVoteTerm {
-		until = until.Add(min(until.Sub(begin), s.of.cfg.HeartbeatTimeout))
-	}
-	s.of.votingUntil.Store(&until)
-	return err
-}
-
-// skip stands for a write that is not needed. Like a real one, it stops the server after a failed write.
-func (s stableStore) skip(key string) error {
-	return s.of.writes.write("set "+key, func() error { return nil })
-}
-
-// GetUint64 reads a number from the stable store. It includes a vote that is still being written.
-func (s stableStore) GetUint64(key []byte) (uint64, error) {
-	value, err := s.StableStore.GetUint64(key)
-	if string(key) == storedVoteTerm && s.of.ownVote > value {
-		return s.of.ownVote, nil
-	}
-	return value, err
+	return t.of.answeredVote()
 }
 
 // answeredVote holds back a voter's answer until the candidate's own vote is on its disk. It returns
@@ -79,10 +41,3 @@ func (r *Raft) answeredVote() error {
 
 // StoresOwnVote reports whether this server is still writing its vote for itself.
 func (r *Raft) StoresOwnVote() bool { return r.unwritten.isVote() }
-
-// Voting reports whether this server is storing a term or a vote. It stays true for a moment after a vote,
-// in which the winner can make itself known: as long as the write took, up to HeartbeatTimeout.
-func (r *Raft) Voting() bool {
-	until := r.votingUntil.Load()
-	return until != nil && time.Now().Before(*until)
-}

@@ -21,15 +21,12 @@ import (
 //
 // Test: TestLoserOfAFastElectionFollows in package consensus. It fails if the field is renamed.
 
-// RequestVote asks a server for its vote. It returns when this server's own vote is stored (early_vote.go).
-func (t transport) RequestVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
-	if r := t.of.running.Load(); r != nil && q.LeadershipTransfer && r.CurrentTerm() == q.Term {
-		clearTransferMark(r)
+// stopIgnoringHeartbeats is called before each request for a vote.
+func (r *Raft) stopIgnoringHeartbeats(q *raft.RequestVoteRequest) {
+	now := r.running.Load()
+	if now != nil && q.LeadershipTransfer && now.CurrentTerm() == q.Term {
+		clearTransferMark(now)
 	}
-	if err := t.preVoting.RequestVote(id, to, q, a); err != nil {
-		return err
-	}
-	return t.of.answeredVote()
 }
 
 func clearTransferMark(r *raft.Raft) {

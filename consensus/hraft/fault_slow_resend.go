@@ -21,24 +21,6 @@ import (
 // resendPause is the pause before the log is sent again to a server that did not answer.
 const resendPause = 250 * time.Millisecond
 
-// AppendEntries sends entries of the log until they are answered. raft sends its
-// heartbeats by the same method; those are sent only once.
-func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-	if isHeartbeat(q) {
-		return t.preVoting.AppendEntries(id, to, q, a)
-	}
-	q.Entries = t.of.entriesToSend(q) // the library continues after the last one in q
-	if err := t.sendUntilAnswered(id, to, q, a); err != nil {
-		return err
-	}
-	return t.of.answeredEntries(q.Entries)
-}
-
-// isHeartbeat reports whether q is a heartbeat: it has no entries and no previous index.
-func isHeartbeat(q *raft.AppendEntriesRequest) bool {
-	return q.PrevLogEntry == 0 && len(q.Entries) == 0
-}
-
 // sendUntilAnswered sends an append, in parts if the link is narrow (fault_narrow_link.go). a is the answer
 // to the last part, or to the first that was refused.
 func (t transport) sendUntilAnswered(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {

@@ -1,7 +1,5 @@
 package hraft
 
-import "github.com/hashicorp/raft"
-
 // The fault (no upstream issue): a server votes for two candidates in one term. Then two
 // leaders of that term can exist, and replicas keep different entries without noticing.
 //
@@ -12,17 +10,6 @@ import "github.com/hashicorp/raft"
 // The repair: the store always names a candidate that matches no address, so no vote is granted twice.
 // The term of the last vote is then all that has to be written, which saves a transaction. Every release
 // reads such a store in the same way. A request that the transport sends twice gets its answer from
-// the receiver (repeated_vote.go).
+// the receiver (repeated_vote.go). The code is with the store's other rules, in stable_store.go.
 //
 // Test: TestVoteForAnotherServerAtTheAddress.
-
-// nobody is the candidate that the store names.
-const nobody = "nobody"
-
-// storeNobody replaces the stored candidate. Call it before the library starts.
-func storeNobody(stable raft.StableStore) error {
-	if stored, err := stable.Get([]byte(storedCandidate)); err == nil && string(stored) == nobody {
-		return nil
-	}
-	return stable.Set([]byte(storedCandidate), []byte(nobody))
-}

@@ -88,41 +88,6 @@ func (s logStore) refuseCut(low, high uint64) error {
 	return s.of.hooks.RefuseCut(low)
 }
 
-// stableStore wraps raft's store for the term and the vote. A failed write stops the server
-// (failStop), and a new term waits for a write in the background (early_append.go, early_vote.go).
-type stableStore struct {
-	raft.StableStore
-	of *Raft
-}
-
-// Set stores nothing. The library calls it only with the candidate of a vote (fault_vote_by_address.go).
-func (s stableStore) Set(key, value []byte) error {
-	err := s.skip(string(key))
-	if err == nil {
-		s.of.votes.storedBytes(string(key), value)
-	}
-	return err
-}
-
-func (s stableStore) SetUint64(key []byte, value uint64) error {
-	err := s.setNumber(string(key), value)
-	if err == nil {
-		s.of.votes.storedNumber(string(key), value)
-	}
-	return err
-}
-
-func (s stableStore) setNumber(key string, term uint64) error {
-	if key == storedVoteTerm && term == s.of.ownVote {
-		return s.skip(key) // it is written with the term
-	}
-	s.of.unwritten.wait(math.MaxUint64)
-	if key == StoredTerm {
-		return s.storeTerm(term)
-	}
-	return s.write(key, term)
-}
-
 // snapshotStore wraps raft's snapshot store, so that a failed write stops the server (failStop). A
 // failed Cancel does not, because nothing depends on a cancelled snapshot.
 type snapshotStore struct {

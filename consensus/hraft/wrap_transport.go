@@ -8,8 +8,8 @@ type preVoting interface {
 	raft.WithPreVote
 }
 
-// transport wraps the real transport with workarounds for library bugs. Each is a method in a
-// fault_*.go file.
+// transport wraps the real transport. It holds answers back until this server's own disk is ready (early_vote.go,
+// early_append.go), and has workarounds for library bugs, each in a fault_*.go file.
 type transport struct {
 	preVoting
 	of *Raft
