@@ -26,18 +26,16 @@
 //     the queue and commits it as one log entry (apply.go). This is called a round (round.go).
 //   - Leadership.Confirm asks the voters whether this node still leads (confirm.go).
 //   - Voters measure their round trips (peers.go), and timeouts allow for those (distance.go).
-//   - An election gets more time if disks, or anything else, make votes slow (ballots.go).
+//   - README.md follows one election through its files. verdict.go decides whether a vote counts.
 //   - Rounds overlap if the voters are far apart (far.go).
 //   - A leader that cannot commit steps down (giveup.go).
-//   - If the leader's process dies, another voter starts an election at once (deadleader.go). If
-//     the leader only stops answering, a majority has to agree (silentleader.go).
 //   - A leadership changes the list of members (members.go), and knows which of them answer
 //     and follow (contacts.go).
 //   - A voter must verify its log after each start, because its disk may have been restored from a
 //     backup (verification.go, which names the other files about this).
 //
 // Goroutines: Node owns them all. Close ends them and waits for them, except for drain,
-// which ends by itself right after raft. Six run as long as the node:
+// which ends by itself right after raft. These run as long as the node:
 //
 //   - drain reads raft's notifications, because raft's main loop blocks while they are
 //     unread.
@@ -45,6 +43,7 @@
 //     Leader.
 //   - noteApplied records once a second how far the log was applied.
 //   - replaceSilent starts an election if the leader has been silent for too long.
+//   - finishOwnRemoval starts an election if this server's removal blocks all others.
 //   - postponeElections adapts Raft's timer to the distance.
 //   - watchPeers keeps one more goroutine for each other voter, which measures the round trip to it.
 //
