@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/undecided"
 )
 
 const (
@@ -67,6 +69,8 @@ type Config struct {
 	// ErrForeign is the error (matched with errors.Is) that Guard's connections return if the peer
 	// answers, but does not belong to this cluster.
 	ErrForeign error
+	// Gate limits the incoming handshakes. If it is nil, the pool has one of its own.
+	Gate *undecided.Gate
 
 	Log *slog.Logger
 	// Reports returns whether to log joins, leaves and failures at level info instead of debug.

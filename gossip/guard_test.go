@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
 
+	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
@@ -335,9 +336,12 @@ func TestPacketsAreSealed(t *testing.T) {
 func TestCrowdAtTheGossipPort(t *testing.T) {
 	t.Parallel()
 	var log journal
-	a := run(t, guarded("a", &log, newTestGuard(false, key1)))
+	const slots = 128
+	cfg := guarded("a", &log, newTestGuard(false, key1))
+	cfg.Gate = undecided.NewGate(4 * slots)
+	a := run(t, cfg)
 	var crowd []net.Conn
-	for range undecidedMax + 1 {
+	for range 2 * slots {
 		conn, err := net.Dial("tcp", a.GossipAddress())
 		if err != nil {
 			t.Fatal(err)
@@ -362,7 +366,7 @@ func TestSilentConnection(t *testing.T) {
 		}
 		near, far := net.Pipe()
 		began := time.Now()
-		go newTransport(t.Context(), sockets{}, p).accept(near)
+		go newTransport(t.Context(), sockets{}, p).accept(near, func() {})
 		_, err = far.Read(make([]byte, 1))
 		if took := time.Since(began); err != io.EOF || took != acceptTimeout {
 			t.Errorf("closed after %s with %v", took, err)

@@ -76,40 +76,37 @@ func (s sockets) send(packet []byte, address string) error {
 // readPackets calls got for each packet, until the sockets are closed.
 func (s sockets) readPackets(log *slog.Logger, got func(*memberlist.Packet)) {
 	buffer := make([]byte, packetBytesMax)
-	untilClosed(log, func() error {
+	read := func() error {
 		n, from, err := s.udp.ReadFrom(buffer)
 		if n > 0 {
 			metrics.IncrCounter([]string{"memberlist", "udp", "received"}, float32(n)) // as NetTransport does
 			got(&memberlist.Packet{Buf: bytes.Clone(buffer[:n]), From: from, Timestamp: time.Now()})
 		}
 		return err
-	})
+	}
+	for retry(log, read) == nil {
+	}
 }
 
-// acceptStreams calls got for each connection, until the sockets are closed.
-func (s sockets) acceptStreams(log *slog.Logger, got func(net.Conn)) {
-	untilClosed(log, func() error {
-		c, err := s.tcp.Accept()
-		if err == nil {
-			got(c)
-		}
+// acceptStream returns the next connection. It fails only when the sockets are closed.
+func (s sockets) acceptStream(log *slog.Logger) (c net.Conn, err error) {
+	err = retry(log, func() error {
+		c, err = s.tcp.Accept()
 		return err
 	})
+	return c, err
 }
 
-// untilClosed repeats read until it returns net.ErrClosed. It logs the first of consecutive errors.
-func untilClosed(log *slog.Logger, read func() error) {
-	for failing := false; ; {
+// retry repeats read until it succeeds or returns net.ErrClosed. It logs the first other error.
+func retry(log *slog.Logger, read func() error) error {
+	for first := true; ; first = false {
 		err := read()
-		if errors.Is(err, net.ErrClosed) {
-			return
+		if err == nil || errors.Is(err, net.ErrClosed) {
+			return err
 		}
-		if err != nil {
-			if !failing {
-				log.Warn("cannot read from the gossip port: retrying", slog.Any(key.Error, err))
-			}
-			time.Sleep(errorPause)
+		if first {
+			log.Warn("cannot read from the gossip port: retrying", slog.Any(key.Error, err))
 		}
-		failing = err != nil
+		time.Sleep(errorPause)
 	}
 }

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -22,8 +23,6 @@ const (
 	connectTimeout = 2 * time.Second
 	// acceptTimeout is how long an agent that has dialled may take to authenticate.
 	acceptTimeout = 5 * time.Second
-	// undecidedMax is the maximum number of connections that have not authenticated yet.
-	undecidedMax = 128
 )
 
 // transport is memberlist's network: the sockets, with the Guard's authentication and encryption.
@@ -44,9 +43,9 @@ type transport struct {
 	// running is Run's context. It is a field because memberlist's interface passes no context.
 	running context.Context
 
-	packets   chan *memberlist.Packet
-	streams   chan net.Conn
-	undecided *undecided.Conns
+	packets chan *memberlist.Packet
+	streams chan net.Conn
+	gate    *undecided.Gate
 	// joinErrors maps a join address to the error of its dial, or to one that shows another cluster.
 	// takeJoinError removes the entry.
 	joinErrors sync.Map
@@ -61,7 +60,7 @@ var _ memberlist.NodeAwareTransport = (*transport)(nil)
 func newTransport(running context.Context, sockets sockets, p *Pool) *transport {
 	return &transport{
 		sockets: sockets, guard: p.guard, isForeign: p.isForeign, plaintext: p.getsPlaintext, log: p.log, running: running,
-		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), undecided: undecided.New(undecidedMax),
+		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), gate: cmp.Or(p.cfg.Gate, undecided.NewGate(0)),
 		closing: make(chan struct{}),
 	}
 }
@@ -69,11 +68,15 @@ func newTransport(running context.Context, sockets sockets, p *Pool) *transport 
 // start reads from the sockets until Shutdown.
 func (t *transport) start() {
 	t.work.Go(func() { t.sockets.readPackets(t.log, t.receive) })
+	admitting, stop := context.WithCancel(context.Background())
 	t.work.Go(func() {
-		t.sockets.acceptStreams(t.log, func(c net.Conn) {
-			if t.undecided.Add(c) {
-				t.work.Go(func() { t.accept(c) })
-			}
+		<-t.closing
+		stop()
+	})
+	t.work.Go(func() {
+		next := func() (net.Conn, error) { return t.sockets.acceptStream(t.log) }
+		_ = t.gate.Admit(admitting, next, func(h *undecided.Handshake) { // it fails only at Shutdown
+			t.work.Go(func() { t.accept(h, h.Done) })
 		})
 	})
 }
@@ -152,11 +155,11 @@ func (t *transport) takeJoinError(address string) error {
 func (t *transport) StreamCh() <-chan net.Conn { return t.streams }
 
 // accept passes a connection on to memberlist as soon as the other side has proved that it
-// belongs to this cluster.
-func (t *transport) accept(c net.Conn) {
+// belongs to this cluster. It calls decided when the handshake has ended.
+func (t *transport) accept(c net.Conn, decided func()) {
 	_ = c.SetDeadline(time.Now().Add(acceptTimeout))
 	accepted, err := t.guard.Accept(c)
-	t.undecided.Remove(c)
+	decided()
 	if err != nil {
 		t.log.Debug("a connection is refused", slog.String(key.Address, c.RemoteAddr().String()), slog.Any(key.Error, err))
 		return
@@ -173,7 +176,6 @@ func (t *transport) accept(c net.Conn) {
 func (t *transport) Shutdown() (err error) {
 	t.shutdown.Do(func() {
 		close(t.closing)
-		t.undecided.Close()
 		err = t.sockets.close()
 		t.work.Wait()
 	})

@@ -47,8 +47,9 @@ const (
 	// helloTimeout is how long a new connection may take to identify itself as Raft or gRPC, and
 	// how long an agent may take to send its hello.
 	helloTimeout = 5 * time.Second
-	// backlogMax limits, for each protocol, the identified connections that wait for Accept.
-	backlogMax = 64
+	// backlogMax limits, for each protocol, the identified connections that wait for Accept. Their handshakes
+	// are paid for, and a crowd's can all end at once.
+	backlogMax = 1024
 
 	// pingAfter is how long a connection may be silent before it is tested with a ping,
 	// and pingTimeout is how long the answer may take. So a peer that vanished is noticed

@@ -192,7 +192,7 @@ func (d *Daemon) openAgent() error {
 	}
 	address := d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port)
 	handshakes := undecided.NewGate(uds.DescriptorsMax())
-	if d.pool, err = d.newPool(address, incarnation); err != nil {
+	if d.pool, err = d.newPool(address, incarnation, handshakes); err != nil {
 		return err
 	}
 	host, err := d.openHost()

@@ -7,10 +7,11 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/local/service"
 	"github.com/raftlock/raftlock/gossip"
+	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/trust"
 )
 
-func (d *Daemon) newPool(address string, incarnation uint64) (*gossip.Pool, error) {
+func (d *Daemon) newPool(address string, incarnation uint64, handshakes *undecided.Gate) (*gossip.Pool, error) {
 	cfg := gossip.DefaultConfig()
 	cfg.Name, cfg.Incarnation = d.opt.Name, incarnation
 	cfg.Bind, cfg.Advertise, cfg.Port = d.opt.Bind, d.opt.Advertise, d.opt.GossipPort
@@ -18,6 +19,7 @@ func (d *Daemon) newPool(address string, incarnation uint64) (*gossip.Pool, erro
 	cfg.Join, cfg.Expect, cfg.Log = d.opt.Join, d.opt.Expect, d.log
 	cfg.Reports = func() bool { return d.agent != nil && d.agent.Leading() } // gossip may call this during agent.New, before d.agent is set
 	cfg.Guard, cfg.Plaintext, cfg.ErrForeign = d.trust, d.opt.trust().Plaintext, trust.ErrForeign
+	cfg.Gate = handshakes
 	cfg.SameCluster = func(ctx context.Context, host netip.Addr) bool {
 		return d.agent.Bootstrap().SameCluster(ctx, netip.AddrPortFrom(host, uint16(DefaultOptions().PeerPort)).String())
 	}

@@ -35,7 +35,7 @@ type crowded struct {
 }
 
 // newCrowded starts voters that may open this many files, or as many as this host allows.
-func newCrowded(t *testing.T, descriptors uint64, args ...string) crowded {
+func newCrowded(t *testing.T, descriptors uint64) crowded {
 	needs.Long(t)
 	var files unix.Rlimit
 	must(t, unix.Getrlimit(unix.RLIMIT_NOFILE, &files))
@@ -46,7 +46,7 @@ func newCrowded(t *testing.T, descriptors uint64, args ...string) crowded {
 	limited := []string{"-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, min(descriptors, files.Max)), program(agentProgram)}
 	for _, a := range c.agents {
 		a.hasKeys(key)
-		all := slices.Concat(limited, a.args, []string{"--key-file", a.keyFile()}, args)
+		all := slices.Concat(limited, a.args, []string{"--key-file", a.keyFile()})
 		a.proc = a.on.start(t, spawn{path: "sh", args: all, log: a.log})
 	}
 	c.whole(2*formTime, 3)
@@ -77,7 +77,8 @@ func (v crowded) reach(ctx context.Context, p port, roundTrip time.Duration, bef
 	for pause := 25 * time.Millisecond; ; pause = min(pause*8/5, 250*time.Millisecond) { // as gRPC does
 		dials++
 		far := &farConn{to: v.at(p), roundTrip: roundTrip, beforeConnect: beforeConnect}
-		if err = v.ask(ctx, p, far); err == nil || ctx.Err() != nil {
+		err = v.ask(ctx, p, far)
+		if err == nil || ctx.Err() != nil {
 			return dials, err
 		}
 		pass(pause)
@@ -139,11 +140,12 @@ func (c *farConn) Close() error {
 func TestCrowdOfHandshakes(t *testing.T) {
 	v := newCrowded(t, 65536)
 	for _, p := range provingPorts {
-		t.Run(p.name, func(t *testing.T) { v.admitsCrowd(t, p, handshakeCrowd) })
+		t.Run(p.name, func(t *testing.T) { v.admitsCrowd(t, p) })
 	}
 }
 
-func (v crowded) admitsCrowd(t *testing.T, p port, crowd int) {
+func (v crowded) admitsCrowd(t *testing.T, p port) {
+	const crowd = handshakeCrowd
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	term, cpu, began := v.term(t), v.proc.cpu(t), time.Now()
@@ -185,7 +187,7 @@ func TestCrowdOfStalledHandshakes(t *testing.T) {
 					_, err := v.reach(ctx, p, 250*time.Millisecond, func() {})
 					must(t, err)
 					took, used := time.Since(began), v.descriptors(t)-before
-					figure(t, "%s: a peer is through in %s, beside %d more descriptors", t.Name(), round(took), used)
+					figure(t, "a peer is through in %s, beside %d more descriptors", round(took), used)
 					const others = 8 // such as new connections between the voters
 					if used > int(descriptors)/4+others {
 						t.Error("want at most a quarter of the descriptors")
