@@ -51,8 +51,8 @@ func RemoteAddress(conn TenantConn) string {
 // returns nil. It closes the listener and all connections, and waits for every call of handler.
 //
 // The listener secures its connections. It must leave the handshake to the first Read, and their
-// Close must not block.
-func ServeTenants(ctx context.Context, listener net.Listener, handler TenantHandler) error {
+// Close must not block. Those without a Welcome take at most a quarter of descriptors.
+func ServeTenants(ctx context.Context, listener net.Listener, handler TenantHandler, descriptors int) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -61,7 +61,7 @@ func ServeTenants(ctx context.Context, listener net.Listener, handler TenantHand
 		<-ctx.Done()
 		_ = listener.Close()
 	})
-	logins, accepts := undecided.New(loginsMax), rate.NewLimiter(acceptsPerSecond, acceptsPerSecond)
+	logins, accepts := loginLimits(descriptors)
 	for accepts.Wait(ctx) == nil {
 		conn, err := accept(ctx, listener)
 		if ctx.Err() == nil && err != nil {
@@ -73,6 +73,16 @@ func ServeTenants(ctx context.Context, listener net.Listener, handler TenantHand
 		}
 	}
 	return nil
+}
+
+// loginLimits returns the slots and the pace of the tenants' port. With few descriptors it accepts more slowly,
+// so that a login has almost half a second before it is the oldest, and is closed.
+func loginLimits(descriptors int) (*undecided.Conns, *rate.Limiter) {
+	slots := max(descriptors/4, 8)
+	if slots >= loginsMax {
+		return undecided.New(loginsMax), rate.NewLimiter(acceptsPerSecond, acceptsPerSecond)
+	}
+	return undecided.New(slots), rate.NewLimiter(rate.Limit(min(2*slots, acceptsPerSecond)), slots/8)
 }
 
 func serveTenant(ctx context.Context, conn net.Conn, logins *undecided.Conns, handler TenantHandler) {

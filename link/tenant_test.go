@@ -37,7 +37,7 @@ func withTenantPort(t *testing.T, test func(*testing.T, tenantPort)) {
 		listener := p.listen("port")
 		var serving sync.WaitGroup
 		serving.Go(func() {
-			if err := ServeTenants(t.Context(), listener, p); err != nil {
+			if err := ServeTenants(t.Context(), listener, p, 4*loginsMax); err != nil {
 				t.Errorf("ServeTenants: %v", err)
 			}
 		})
@@ -138,6 +138,27 @@ func TestTenantPortClosesSilentConnections(t *testing.T) {
 		began = time.Now()
 		if _, _ = io.ReadAll(newest); time.Since(began) != LoginTimeout {
 			t.Errorf("the newest connection was closed after %v, want %v", time.Since(began), LoginTimeout)
+		}
+	})
+}
+
+// With few descriptors, connections without a login get a quarter of them, and each has time for a round trip.
+func TestTenantPortWithFewDescriptors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const descriptors = 1024
+		p := tenantPort{newTestNet(), make(chan TenantConn, 1)}
+		listener := p.listen("port")
+		var serving sync.WaitGroup
+		serving.Go(func() { _ = ServeTenants(t.Context(), listener, p, descriptors) })
+		t.Cleanup(serving.Wait)
+		began := time.Now()
+		oldest, _ := p.dial(t.Context(), "port")
+		for range descriptors / 4 {
+			_, _ = p.dial(t.Context(), "port")
+		}
+		_, _ = io.ReadAll(oldest)
+		if took := time.Since(began); took < 400*time.Millisecond || took > 500*time.Millisecond {
+			t.Errorf("the oldest connection was closed after %v, want 400 to 500 ms", took)
 		}
 	})
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/telemetry/key"
 	"github.com/raftlock/raftlock/trust"
+	"github.com/raftlock/raftlock/uds"
 )
 
 // podCredentials is where Kubernetes mounts a pod's own token.
@@ -145,7 +146,7 @@ func (d *Daemon) serveTenants(ctx context.Context) error {
 		updating.Go(func() { _ = run(ctx) }) // they return only nil
 	}
 	d.log.Info("serving tenants", key.Address, d.tenants.Address)
-	return link.ServeTenants(ctx, d.tenants.listener, d.agent)
+	return link.ServeTenants(ctx, d.tenants.listener, d.agent, uds.DescriptorsMax())
 }
 
 // usableMemory returns the smaller of the host's memory and the container's limit, or 0 if neither is known.
