@@ -72,6 +72,8 @@ func TestLimitsPageIsTheCode(t *testing.T) {
 		"line of":                                                            size("agent/local/lines/conn.go", "lineBytesMax") + " for `hello`, otherwise " + size("agent/local/lines/messages.go", "requestBytesMax"),
 		"JSON lines that the client has not read":                            size("agent/local/lines/conn.go", "unsentBytesMax"),
 		"path of a socket":                                                   count("uds/os_native.go", "pathBytesMax") + " bytes",
+		"handshakes at the peer and gossip ports":                            count("internal/undecided/gate.go", "slotsMax") + ", or a quarter",
+		"logins at the tenants":                                              count("link/tenant_port.go", "loginsMax") + ", or a quarter",
 	}
 	page := rows(read(t, limitsPage))
 	for name, number := range want {
