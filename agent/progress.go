@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"sync"
+	"time"
 )
 
 // ErrNoProgress: a part of the agent did not answer in time, or answered with an
@@ -16,16 +16,19 @@ var ErrNoProgress = errors.New("no progress")
 // works.
 const progressKey = "progress"
 
+// saveInterval is the time between two saves of that file by a forwarder. Each costs the file system two commits.
+const saveInterval = time.Minute
+
 // progress is the state of the liveness probe. Only one probe runs at a time and later callers
 // share its result, so goroutines do not pile up if a part hangs.
 type progress struct {
 	// writing has one element while a forwarder's background test write is running, so that a hung
 	// disk blocks only one goroutine.
 	writing chan struct{}
+	savedAt time.Time // when progressKey was last saved; guarded by writing
 
 	mu    sync.Mutex // guards the rest
 	asked *asked     // nil if no probe is running
-	count uint64
 }
 
 func newProgress() progress { return progress{writing: make(chan struct{}, 1)} }
@@ -44,13 +47,13 @@ type asked struct {
 //   - the ticker, which drives heartbeats and deadlines
 //   - the router, which finds the leader and keeps the link to it
 //   - on a Raft member: Raft's main loop, the state machine, the proposer, and the disk, which has
-//     to write a small file or return an error
+//     to finish its test write or return an error
 //   - on the leader: its leases
 //
 // No other agent is needed: an agent that is alone makes progress.
 //
 // The error wraps ErrNoProgress, and names the part that failed or had not answered when ctx ended.
-// The caller may retry. Each probe costs two fsyncs.
+// The caller may retry.
 //
 // An agent that is not a Raft member can serve without its disk. A hung disk on such an agent is
 // only logged. Progress works only while Run runs.
@@ -80,11 +83,9 @@ func (a *Agent) ask() *asked {
 	}
 	q := &asked{done: make(chan struct{}), at: "start"}
 	p.asked = q
-	p.count++
-	value := []byte(strconv.FormatUint(p.count, 10))
 	// Run does not wait for this goroutine, because a hung disk would then block shutdown.
 	go func() {
-		q.err = a.askParts(q, value)
+		q.err = a.askParts(q)
 		p.mu.Lock()
 		p.asked = nil
 		p.mu.Unlock()
@@ -93,7 +94,7 @@ func (a *Agent) ask() *asked {
 	return q
 }
 
-func (a *Agent) askParts(q *asked, value []byte) error {
+func (a *Agent) askParts(q *asked) error {
 	for _, part := range []struct {
 		name string
 		ask  func() error
@@ -102,7 +103,7 @@ func (a *Agent) askParts(q *asked, value []byte) error {
 		{"router", a.probeRouter},
 		{"consensus", a.probeConsensus},
 		{"leases", a.probeLeases},
-		{"disk", func() error { return a.probeDisk(value) }},
+		{"disk", a.probeDisk},
 	} {
 		q.mu.Lock()
 		q.at = part.name
@@ -144,30 +145,43 @@ func (a *Agent) probeLeases() error {
 	return nil
 }
 
-// probeDisk writes a small file to the directory that holds the agent's state. Without this test a
+// probeDisk waits for the test write that a Raft member makes every 2 s anyway. Without this test a
 // disk that hangs could stay unnoticed: a leader with nothing to write goes on leading, and its
 // followers still receive its heartbeats.
 //
 // A write error, such as a full disk, does not fail the probe: parts that need to write stop by
 // themselves, and a forwarder can work with a full disk.
 //
-// An agent that is not a Raft member does not wait for its disk at all. It logs a warning if the
-// previous probe's write is still unfinished.
-func (a *Agent) probeDisk(value []byte) error {
+// An agent that is not a Raft member does not wait for its disk at all. It starts a write, or logs a
+// warning if the previous probe's write is still unfinished.
+func (a *Agent) probeDisk() error {
 	if a.Node() != nil {
-		a.write(value)
+		a.vitals.AwaitWrite()
 		return nil
 	}
 	select {
 	case a.progress.writing <- struct{}{}:
 		go func() {
-			a.write(value)
+			err := a.writeAsForwarder()
+			if err != nil {
+				a.cfg.Log.Warn("the data directory cannot be written to", "error", err)
+			}
 			<-a.progress.writing
 		}()
 	default:
 		a.cfg.Log.Warn("the data directory does not answer: this forwarder keeps serving, but could not restart")
 	}
 	return nil
+}
+
+// writeAsForwarder makes a test write. Now and then it saves a file instead, which also shows whether the
+// directory takes new ones.
+func (a *Agent) writeAsForwarder() error {
+	if a.cfg.Host.Write != nil && time.Since(a.progress.savedAt) < saveInterval {
+		return a.cfg.Host.Write()
+	}
+	a.progress.savedAt = time.Now()
+	return a.cfg.Store.Save(progressKey, []byte{'\n'})
 }
 
 // roomMin is how many bytes a new Raft member must be able to write. A tiny file often fits on a
@@ -180,10 +194,4 @@ func (a *Agent) tryDisk() error {
 		return err
 	}
 	return a.cfg.Store.Save(progressKey, nil)
-}
-
-func (a *Agent) write(value []byte) {
-	if err := a.cfg.Store.Save(progressKey, value); err != nil {
-		a.cfg.Log.Warn("the data directory cannot be written to", "error", err)
-	}
 }

@@ -42,7 +42,8 @@ type slowStore struct {
 	hold          chan struct{}
 	fail          error
 	files         map[string][]byte
-	saves         int
+	saves         int // of progressKey
+	writes        int // test writes
 }
 
 func (s *slowStore) Load(key string) ([]byte, error) {
@@ -66,6 +67,19 @@ func (s *slowStore) Save(key string, value []byte) error {
 	return s.fail
 }
 
+// write is the host's test write.
+func (s *slowStore) write() error {
+	var hold chan struct{}
+	s.set(func() { hold = s.hold })
+	if hold != nil {
+		<-hold
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.writes++
+	return s.fail
+}
+
 func (s *slowStore) set(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,7 +99,7 @@ func lonelyWith(t *testing.T, store *slowStore, clock func() time.Duration, log 
 		Network: struct{ link.Network }{}, Gossip: nobody{}, Store: store,
 		Bootstrap: membership.DefaultConfig(), Consensus: consensus.DefaultConfig(), Log: log,
 	}
-	cfg.Bootstrap.Forwarder = true
+	cfg.Bootstrap.Forwarder, cfg.Host.Write = true, store.write
 	return made(t, cfg)
 }
 
@@ -150,7 +164,7 @@ func solo(t *testing.T, store *slowStore, network link.Network) *Agent {
 			return t
 		},
 	}
-	cfg.Bootstrap.Expect = 1
+	cfg.Bootstrap.Expect, cfg.Host.Write = 1, store.write
 	return made(t, cfg)
 }
 
@@ -255,17 +269,18 @@ func TestProgressOfAMember(t *testing.T) {
 
 		hold := make(chan struct{})
 		store.set(func() { store.hold = hold })
+		time.Sleep(2500 * time.Millisecond) // until the next test write has begun
 		for range 3 {
 			if err := soon(a); !errors.Is(err, ErrNoProgress) || !strings.Contains(err.Error(), "disk") {
 				t.Errorf("the disk hangs: %v", err)
 			}
 		}
-		before := store.saves
+		before := store.saves + store.writes
 		store.set(func() { store.hold = nil })
 		close(hold)
 		synctest.Wait()
-		if n := store.saves - before; n != 1 {
-			t.Errorf("%d questions waited for the disk", n)
+		if n := store.saves + store.writes - before; n != 1 {
+			t.Errorf("%d writes waited for the disk", n)
 		}
 
 		hold = make(chan struct{})
@@ -282,6 +297,36 @@ func TestProgressOfAMember(t *testing.T) {
 			t.Errorf("the router goes on: %v", err)
 		}
 	})
+}
+
+// The watchdog adds no write to a member's, and makes a forwarder create one file a minute.
+func TestProgressSparesTheDisk(t *testing.T) {
+	for role, want := range map[string]struct{ saves, writes int }{"member": {0, 60}, "forwarder": {2, 18}} {
+		synctest.Test(t, func(t *testing.T) {
+			store := &slowStore{files: map[string][]byte{}}
+			start := time.Now()
+			var a *Agent
+			if role == "member" {
+				a = solo(t, store, new(hanging))
+			} else {
+				a = lonely(t, store, func() time.Duration { return time.Since(start) })
+			}
+			defer running(t, a)()
+			time.Sleep(time.Minute + time.Second/2)
+			store.set(func() { store.saves, store.writes = 0, 0 })
+			for range 20 {
+				if err := soon(a); err != nil {
+					t.Errorf("%s: %v", role, err)
+				}
+				time.Sleep(6 * time.Second)
+			}
+			store.set(func() {
+				if store.saves != want.saves || store.writes != want.writes {
+					t.Errorf("a %s made %d saves and %d writes in two minutes, want %+v", role, store.saves, store.writes, want)
+				}
+			})
+		})
+	}
 }
 
 // A forwarder can serve without its disk. If it were restarted because its disk

@@ -49,7 +49,8 @@ type Config struct {
 	TrailingLogs      uint64
 	// SnapshotBytes limits the log in bytes as well (compaction.go); default 8 MiB.
 	SnapshotBytes int64
-	// Space measures the disk of the stores. On a small one the log is kept shorter. It may be nil.
+	// Space measures the disk of the stores. On a small one the log is kept shorter. A snapshot waits while
+	// there is a Fault, so that must be up to date. It may be nil.
 	Space func() (s Space, ok bool)
 }
 

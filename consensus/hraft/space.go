@@ -31,7 +31,7 @@ const (
 type Space struct {
 	Free int64
 	Used int64 // by the stores
-	// Fault says why the disk refuses writes, whatever Free says. It is nil if none is known.
+	// Fault says why the disk refuses writes, whatever Free says (Disk.TryFiles). It is nil if none is known.
 	Fault error
 }
 
@@ -43,14 +43,13 @@ type Disk struct {
 	SizeMax int64
 }
 
-// Space measures the disk, and tests whether it takes new files. ok is false if no limit is known.
+// Space measures the disk. It writes nothing, so it finds no Fault. ok is false if no limit is known.
 func (d Disk) Space() (s Space, ok bool) {
 	s, ok = SpaceOf(d.Dir)
 	if left := max(d.SizeMax-s.Used, 0); d.SizeMax > 0 && (!ok || left < s.Free) {
 		s.Free, ok = left, true
 	}
-	s.Fault = trySnapshotFiles(filepath.Join(d.Dir, "snapshots"))
-	return s, ok || s.Fault != nil
+	return s, ok
 }
 
 // SpaceOf returns what the file system says about dir. ok is false if it does not tell its free space.

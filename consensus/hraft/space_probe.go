@@ -27,9 +27,10 @@ var errNoInodes = errors.New("no free inodes")
 // probing keeps one test from deleting the files of another, which could then pass with too few inodes.
 var probing sync.Mutex
 
-// trySnapshotFiles writes and deletes as many small files in dir as a snapshot needs inodes. It returns
+// TryFiles writes and deletes as many small files as a snapshot needs inodes. It returns
 // why the disk refuses that. After a crash, removeUnfinished deletes them.
-func trySnapshotFiles(dir string) error {
+func (d Disk) TryFiles() error {
+	dir := filepath.Join(d.Dir, "snapshots")
 	probing.Lock()
 	defer probing.Unlock()
 	for i := range snapshotInodes {

@@ -21,20 +21,20 @@ func TestSizeMaxLimitsTheFreeSpace(t *testing.T) {
 	}
 }
 
-func TestDiskThatTakesNoFileHasNoRoom(t *testing.T) {
+func TestDiskThatTakesNoFileSaysWhy(t *testing.T) {
 	disk := Disk{Dir: t.TempDir()}
 	snapshots := filepath.Join(disk.Dir, "snapshots")
 	if err := os.Mkdir(snapshots, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if s, _ := disk.Space(); s.Fault != nil {
-		t.Errorf("a sound disk: %v", s.Fault)
+	if err := disk.TryFiles(); err != nil {
+		t.Errorf("a sound disk: %v", err)
 	}
 	// Remove fails if a file was left behind. A file in the directory's place stops even root.
 	if err := errors.Join(os.Remove(snapshots), os.WriteFile(snapshots, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	if s, ok := disk.Space(); !ok || !errors.Is(s.Fault, syscall.ENOTDIR) || s.StateMax() != 0 {
-		t.Errorf("room for %d bytes on %+v", s.StateMax(), s)
+	if err := disk.TryFiles(); !errors.Is(err, syscall.ENOTDIR) {
+		t.Errorf("a disk that takes no file: %v", err)
 	}
 }

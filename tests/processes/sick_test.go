@@ -154,7 +154,7 @@ func TestDisksWithoutInodes(t *testing.T) {
 	for _, a := range c.agents {
 		must(t, os.Mkdir(a.data()+"/other", 0o700))
 	}
-	until(t, formTime, "the status names the cause", func() error {
+	until(t, time.Minute+formTime, "the status names the cause, which voters look for once a minute", func() error {
 		for _, a := range c.agents {
 			for err := error(nil); err == nil; {
 				_, err = os.MkdirTemp(a.data()+"/other", "")

@@ -9,6 +9,7 @@
 package vitals
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -24,6 +25,9 @@ import (
 const (
 	// interval is the time between two measurements.
 	interval = 2 * time.Second
+	// filesInterval is the time between two calls of Host.TryFiles that succeed. Each changes several blocks
+	// of the file system's metadata.
+	filesInterval = time.Minute
 	// hangsAfter is how long a test write may take before the disk counts as hanging.
 	hangsAfter = 2 * time.Second
 	// samples is how many measurements make a delay. Their median ignores a single pause.
@@ -34,8 +38,10 @@ const (
 type Host struct {
 	// Write makes a small durable write to the data directory.
 	Write func() error
-	// Space measures the disk of Raft's stores.
+	// Space measures the disk of Raft's stores, without writing to it.
 	Space func() (s hraft.Space, ok bool)
+	// TryFiles returns why that disk refuses new files.
+	TryFiles func() error
 	// CPUDelay returns how long this process has to wait for a CPU. It may take up to 2 s for that.
 	CPUDelay func(context.Context) time.Duration
 }
@@ -47,11 +53,14 @@ type Meter struct {
 
 	mu        sync.Mutex    // guards the rest
 	writing   time.Time     // when the write in progress began, or zero
+	written   chan struct{} // closed when the latest write has ended; nil before the first
 	lastWrite time.Duration // how long the last finished write took
 	disk, cpu delays
-	stateMax  *uint64 // nil: unknown
-	writeErr  error   // of the last test write
-	fault     string  // why the disk refuses writes, or empty
+	stateMax  *uint64   // nil: unknown
+	writeErr  error     // of the last test write
+	filesErr  error     // of the last Host.TryFiles
+	filesAt   time.Time // when that began
+	fault     string    // why the disk refuses writes, or empty
 }
 
 // New makes a Meter. It starts nothing.
@@ -113,16 +122,30 @@ func (m *Meter) beginWrite() {
 		return
 	}
 	began := time.Now()
-	m.writing = began
+	m.writing, m.written = began, make(chan struct{})
 	go func() {
 		m.write()
 		took := time.Since(began)
-		m.MeasureSpace()
+		if m.filesDue() {
+			m.tryFiles()
+		}
+		m.measureSpace()
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.disk.add(took)
 		m.writing, m.lastWrite = time.Time{}, took
+		close(m.written)
 	}()
+}
+
+// AwaitWrite returns when the test write that is in progress has ended. It blocks while the disk hangs.
+func (m *Meter) AwaitWrite() {
+	m.mu.Lock()
+	written := m.written
+	m.mu.Unlock()
+	if written != nil {
+		<-written
+	}
 }
 
 func (m *Meter) write() {
@@ -135,16 +158,40 @@ func (m *Meter) write() {
 	m.writeErr = err
 }
 
-// MeasureSpace measures the disk's space now. It blocks while the disk hangs.
+// filesDue reports whether to try new files again. A disk that refuses them is tried each time, so that
+// service returns soon after its repair.
+func (m *Meter) filesDue() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.filesErr != nil || time.Since(m.filesAt) >= filesInterval
+}
+
+func (m *Meter) tryFiles() {
+	if m.host.TryFiles == nil {
+		return
+	}
+	began := time.Now()
+	err := m.host.TryFiles()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.filesErr, m.filesAt = err, began
+}
+
+// MeasureSpace measures the disk's space, and tries new files, however recently Run has done so. A snapshot
+// relies on that. It blocks while the disk hangs.
 func (m *Meter) MeasureSpace() (s hraft.Space, ok bool) {
+	m.tryFiles()
+	return m.measureSpace()
+}
+
+func (m *Meter) measureSpace() (s hraft.Space, ok bool) {
 	if m.host.Space != nil {
 		s, ok = m.host.Space()
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if s.Fault == nil && m.writeErr != nil {
-		s.Fault, ok = m.writeErr, true
-	}
+	s.Fault = cmp.Or(m.filesErr, m.writeErr)
+	ok = ok || s.Fault != nil
 	m.noteFault(s.Fault)
 	m.stateMax = nil
 	if ok {

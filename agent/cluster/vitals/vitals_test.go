@@ -2,6 +2,7 @@ package vitals
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync/atomic"
 	"syscall"
@@ -9,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -85,5 +87,51 @@ func TestFailedWriteLeavesNoRoom(t *testing.T) {
 		if v := m.Report(); v.DiskFault != "" || v.StateMaxBytes != nil {
 			t.Errorf("a repaired disk reports %v", v)
 		}
+	})
+}
+
+// New files are tried once a minute, before each snapshot, and every time while they fail. Free space is
+// measured every time.
+func TestNewFilesAreTriedRarely(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var tries, free atomic.Int64
+		var refuses atomic.Bool
+		free.Store(1 << 30)
+		m := New(Host{
+			Space: func() (hraft.Space, bool) { return hraft.Space{Free: free.Load()}, true },
+			TryFiles: func() error {
+				tries.Add(1)
+				if refuses.Load() {
+					return syscall.EDQUOT
+				}
+				return nil
+			},
+		}, slog.New(slog.DiscardHandler))
+		go func() { _ = m.Run(t.Context(), func() bool { return true }) }()
+		expect := func(what string, after time.Duration, room, fault bool) {
+			t.Helper()
+			time.Sleep(after)
+			synctest.Wait()
+			if v := m.Report(); (v.GetStateMaxBytes() > 0) != room || (v.DiskFault != "") != fault {
+				t.Errorf("%s: %v", what, v)
+			}
+		}
+		expect("a sound disk", 10*time.Minute+interval, true, false)
+		if tries.Load() != 11 {
+			t.Errorf("%d tries in ten minutes, want the first and ten more", tries.Load())
+		}
+		refuses.Store(true)
+		expect("the quota is used up", time.Minute, false, true)
+		refuses.Store(false)
+		expect("the quota was raised", interval, true, false)
+		free.Store(0)
+		expect("a full disk", interval, false, false)
+		free.Store(1 << 30)
+
+		refuses.Store(true)
+		if s, ok := m.MeasureSpace(); !ok || !errors.Is(s.Fault, syscall.EDQUOT) {
+			t.Errorf("before a snapshot: %+v, %t", s, ok)
+		}
+		expect("after that snapshot was postponed", interval, false, true)
 	})
 }
