@@ -305,6 +305,14 @@ func (h *host) sandbox(t *testing.T) {
 			t.Errorf("the agent does not say %s", want)
 		}
 	}
+	// A systemd that may not raise the limit to 64 MiB gives the agent less. The sandbox must never be the obstacle.
+	h.until("the agent has asked the kernel to lock its program", func() error {
+		log := h.must("cat", "/run/agent.log")
+		if !strings.Contains(log, "locked the program in memory") && !strings.Contains(log, "MiB: cannot allocate memory") {
+			return errors.New("it has not, or the call was forbidden")
+		}
+		return nil
+	})
 }
 
 // hold takes a lock in a process of another user, until the test ends.

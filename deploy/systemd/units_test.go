@@ -2,6 +2,7 @@ package systemd
 
 import (
 	"bytes"
+	"debug/elf"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -58,6 +59,31 @@ func TestMemoryIsLimited(t *testing.T) {
 	}
 	if !strings.Contains(string(text), "\nMemoryMax=50%\n") {
 		t.Error("raftlock.service has no MemoryMax=50%, which docs/agent.md promises")
+	}
+}
+
+// The agent locks all of its program or nothing, so a program that outgrows the limit loses its protection.
+func TestProgramFitsTheLimitOfLockedMemory(t *testing.T) {
+	text, err := os.ReadFile("raftlock.service")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(string(text), "\nLimitMEMLOCK=64M\n") {
+		t.Error("raftlock.service has no LimitMEMLOCK=64M, which the agent's log and docs/agent.md name")
+	}
+	program, err := elf.Open(filepath.Join(build(t), "raftlock-sidecar"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = program.Close() }()
+	var size uint64
+	for _, segment := range program.Progs {
+		if segment.Type == elf.PT_LOAD {
+			size += segment.Filesz + 2*segment.Align // whole pages are locked
+		}
+	}
+	if size > 64<<20 {
+		t.Errorf("the program has %d bytes: raise LimitMEMLOCK", size)
 	}
 }
 

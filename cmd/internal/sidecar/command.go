@@ -236,6 +236,9 @@ func (f *flags) run(cmd *cobra.Command) error {
 	if err := opt.FromSystemd(); err != nil {
 		return failure{err}
 	}
+	if underSystemd(opt) {
+		go keepInMemory(log) // a slow disk must delay neither the start nor the exit
+	}
 	opt.AwaitHolders = newLinger()
 	switch err := runWithTelemetry(cmd.Context(), opt, f.auditLog); {
 	case err == nil:

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -52,12 +53,19 @@ func start(t *testing.T, stdout, stderr *os.File, env ...string) *agent {
 
 func startWith(t *testing.T, stdout, stderr *os.File, env []string, flags ...string) *agent {
 	t.Helper()
+	return startThrough(t, nil, stdout, stderr, env, flags...)
+}
+
+// startThrough starts the agent through a command that execs its further arguments.
+func startThrough(t *testing.T, command []string, stdout, stderr *os.File, env []string, flags ...string) *agent {
+	t.Helper()
 	dir, err := os.MkdirTemp("", "rl") // a socket's path must be short
 	if err != nil {
 		t.Fatal(err)
 	}
 	a := &agent{t: t, dir: dir, socket: filepath.Join(dir, "raftlock.sock"), ended: make(chan struct{})}
-	a.cmd = exec.Command(os.Args[0], append([]string{"--dev", "--dev-dir", dir}, flags...)...)
+	args := slices.Concat(command, []string{os.Args[0], "--dev", "--dev-dir", dir}, flags)
+	a.cmd = exec.Command(args[0], args[1:]...)
 	a.cmd.Env = append(append(os.Environ(), asAgent+"=1"), env...)
 	a.cmd.Stdout, a.cmd.Stderr = stdout, stderr
 	if err := a.cmd.Start(); err != nil {

@@ -4,6 +4,7 @@ package sidecar
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 
 	"github.com/raftlock/raftlock/agent/daemon"
@@ -20,6 +21,9 @@ func supported(opt daemon.Options) error {
 
 // relaxTimers does nothing: only Linux has a timer slack.
 func relaxTimers() {}
+
+// keepInMemory does nothing: an agent for development needs no protection from a lack of memory.
+func keepInMemory(*slog.Logger) {}
 
 // notifyOfShutdown does nothing: only systemd announces a shutdown.
 func notifyOfShutdown(chan<- os.Signal) {}

@@ -33,6 +33,7 @@ group)
 	mount -t cgroup2 cgroup2 /mnt
 	mkdir -p /mnt/raftlock-boot
 	group=$(mktemp -d /mnt/raftlock-boot/run.XXXXXX)
+	chmod 755 "$group" # as on a host, where the agent can read its memory limit
 	echo $$ >"$group/cgroup.procs"
 	umount /mnt
 	network=(unshare --net)
