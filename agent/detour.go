@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/raftlock/raftlock/agent/local/route"
 	"github.com/raftlock/raftlock/internal/detourtext"
 	"github.com/raftlock/raftlock/telemetry"
 )
@@ -45,10 +46,19 @@ func (a *Agent) awaitsDirectLink() string {
 	return "waiting until this agent reaches the leader at " + leader.Address + " without a detour"
 }
 
+// detour returns the leader of this agent's detour; its Relay is "" if there is none. A detour lasts until a direct
+// link has answered a heartbeat, or a probe between two links would find a cut voter ready.
+func (a *Agent) detour() route.Leader {
+	if leader := a.router.Leader(); leader.Relay != "" {
+		return leader
+	}
+	return a.router.LastAnswered()
+}
+
 // brokenPathOfMember says why this agent is not ready while it is a voter or standby on a detour, and is ""
 // otherwise. A standby is included, because it cannot take a missing vote, and may not hear that it has been promoted.
 func (a *Agent) brokenPathOfMember() string {
-	leader := a.router.Leader()
+	leader := a.detour()
 	if leader.Relay == "" || a.role() == telemetry.Forwarder {
 		return ""
 	}

@@ -132,10 +132,10 @@ const (
 	checkPath       = ", and look for lost packets or a full link"
 )
 
-// surveyWithoutLeader is askVoters, except in the first seconds of a large cluster's failover. Then it adds no
-// connection to those of the router, because the probes of thousands of hosts would delay the election.
+// surveyWithoutLeader is askVoters, except in the first seconds of a large cluster's failover. Then it asks only
+// the router's informant, because the probes of thousands of hosts would delay the election.
 func (a *Agent) surveyWithoutLeader(ctx context.Context, members *linkpb.MembersAnswer, linked bool) (causes []string, obstacle string) {
-	informant, only := a.router.Informant()
+	informant, only := a.router.ChooseInformant()
 	if !only {
 		return a.askVoters(ctx, members, linked)
 	}

@@ -83,6 +83,7 @@ func (ps *peers) acquire(addr string) (*peer, error) {
 	var unused *peer
 	defer func() {
 		if unused != nil {
+			unused.idle.Stop()
 			_ = unused.conn.Close()
 		}
 	}()

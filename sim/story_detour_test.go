@@ -115,6 +115,22 @@ func TestStoryDetourAndReadiness(t *testing.T) {
 	}
 }
 
+func TestStoryVoterIsNotReadyBetweenTwoDetours(t *testing.T) {
+	story(t, func(c *Cluster) {
+		leader, _, others := c.settledLeader()
+		m := others[0]
+		c.cutPath(m, leader)
+		time.Sleep(detourPause)
+		c.relayOf(m).Crash()
+		for range 300 {
+			time.Sleep(10 * time.Millisecond)
+			if health.Of(m.Agent().OwnStatus()).Ready() {
+				c.Fatal("it is ready")
+			}
+		}
+	}, asShipped(5))
+}
+
 func TestStoryNoDrainBesideAVoterOnADetour(t *testing.T) {
 	story(t, func(c *Cluster) {
 		leader, _, others := c.settledLeader()

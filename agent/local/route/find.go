@@ -1,7 +1,6 @@
 package route
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -53,15 +52,6 @@ type poll struct {
 	partial bool
 }
 
-// backoffAfter returns how many failed tries count for the backoff. It begins with the first poll of all servers, or
-// a lost quorum would be reported seconds later.
-func (p *poll) backoffAfter(tries int) int {
-	if p.partial {
-		return 0
-	}
-	return tries
-}
-
 // search is the routing goroutine's state, which persists across reconnects.
 type search struct {
 	*Router
@@ -94,15 +84,14 @@ type search struct {
 // count, because it may have dropped dead voters.
 func (s *search) ask(ctx context.Context) *poll {
 	s.voters = max(s.voters, int(s.cfg.Raft.Term().GetVoters()))
-	if p := s.askInformant(ctx, 0); p != nil {
-		s.voters = cmp.Or(p.voters, s.voters)
-		return p
-	}
 	others := 0
 	if s.silent >= roundsWithoutQuorum {
 		others = othersAsked
 	}
-	p := s.findLeader(ctx, s.addresses(others), s.voters, 0)
+	p := s.askInformant(ctx, 0)
+	if p == nil {
+		p = s.findLeader(ctx, s.addresses(others), s.voters, 0)
+	}
 	if p.voters != 0 {
 		s.voters = p.voters
 	}
@@ -120,9 +109,9 @@ func (s *search) reportNoLeader(p *poll) {
 	if voters == 0 {
 		voters = p.asked // this agent has just started
 	}
-	if p.partial || p.answered >= voters/2+1 {
+	if p.answered >= voters/2+1 {
 		s.silent = 0
-	} else {
+	} else if !p.partial {
 		s.silent++
 	}
 	reach := api.Reason_REASON_NO_LEADER

@@ -18,32 +18,26 @@ const (
 	// handshakes may be ahead of this one's.
 	informantSilence         = time.Second
 	informantSilencePerAgent = 200 * time.Microsecond
+	// informantTenths is for how many tenths of the shortest TTL a search relies on informants. With the default TTL
+	// that covers an election, even after a restart of all voters. Once a new leader is named, the search gets one
+	// more tenth, in which that leader can accept all agents. The rest of the lease is for asking all servers.
+	informantTenths = 4
 )
 
-// informantTime returns how long a search relies on informants: 4 s with the default TTL. That covers an election,
-// even after a restart of all voters, and leaves enough of the lease to ask all servers.
-func (r *Router) informantTime() time.Duration { return r.cfg.Sessions.ShortestTTL() * 2 / 5 }
-
-// Informant returns the only server that this agent should ask about the cluster while it reaches no leader. The
-// result is false if it may ask all.
-func (r *Router) Informant() (address string, ok bool) {
-	address, _, ok = r.informantAmong()
-	return address, ok
-}
-
-// informantAmong also returns the number of living agents.
-func (r *Router) informantAmong() (address string, living int, ok bool) {
+// ChooseInformant returns the only server that this agent should ask about the cluster while it reaches no leader.
+// The result is false if it may ask all. It begins a search, unless one is under way.
+func (r *Router) ChooseInformant() (address string, ok bool) {
 	if r.cfg.Raft.Runs() {
-		return "", 0, false
+		return "", false
 	}
-	agents := r.cfg.Gossip.Agents()
+	agents, living := r.cfg.Gossip.Agents(), 0
 	for _, a := range agents {
 		if !a.Dead {
 			living++
 		}
 	}
 	if living < crowdFrom {
-		return "", living, false
+		return "", false
 	}
 	var servers []string
 	for _, a := range r.likelyVoters(agents, 0) {
@@ -51,98 +45,100 @@ func (r *Router) informantAmong() (address string, living int, ok bool) {
 			servers = append(servers, a.Address)
 		}
 	}
-	address, ok = r.informant.choose(servers, r.informantTime())
-	return address, living, ok
+	silenceMax := informantSilence + time.Duration(living)*informantSilencePerAgent
+	return r.informant.choose(servers, r.cfg.Sessions.ShortestTTL(), silenceMax)
 }
 
 // askInformant is like findLeader. It returns nil if this agent may ask all servers.
 func (r *Router) askInformant(ctx context.Context, above uint64) *poll {
-	at, agents, ok := r.informantAmong()
+	at, ok := r.ChooseInformant()
 	if !ok {
 		return nil
 	}
+	began := time.Now()
 	p := r.findLeader(ctx, []string{at}, 1, above)
 	p.partial = true
-	unanswered := r.asker.pathTo(at).unansweredSince
-	silenceMax := informantSilence + time.Duration(agents)*informantSilencePerAgent
-	switch {
-	case slices.Contains(p.useless, at):
-		r.informant.replace(at)
-	case !unanswered.IsZero() && time.Since(unanswered) >= silenceMax:
-		r.informant.giveUp()
-	case p.named.address != "":
-		r.informant.heardOf(p.named.term, r.informantTime())
-	}
+	r.informant.polled(at, began, p)
 	return p
 }
 
 // informant is the state of the search in a large cluster.
 type informant struct {
-	mu      sync.Mutex      // guards the rest
-	address string          // it stays from one search to the next, and so may its connection
-	tried   map[string]bool // the servers to avoid in this search; nil between two searches
-	until   time.Time       // when the search stops relying on informants
-	term    uint64          // the highest in which a leader was linked or named
-	leader  string          // the address of the last leader that answered a heartbeat
+	mu sync.Mutex // guards the rest
+	// address stays from one search to the next if it has helped, and so may its connection.
+	address string
+	leader  Leader           // the last that answered a heartbeat
+	search  *informantSearch // nil between two searches
 }
 
-// choose returns the informant. If no search is under way, it begins one that relies on informants for d.
-func (i *informant) choose(servers []string, d time.Duration) (address string, ok bool) {
+type informantSearch struct {
+	began       time.Time
+	avoided     map[string]bool // the old leader, and the servers that were useless
+	silentSince time.Time       // when the informant was first asked in vain, or zero
+	newLeader   bool            // a leader of a later term has been named
+	asksAll     bool
+}
+
+func (i *informant) choose(servers []string, ttl, silenceMax time.Duration) (address string, ok bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if i.tried == nil {
-		i.tried, i.until = map[string]bool{i.leader: true}, time.Now().Add(d)
+	if i.search == nil {
+		i.search = &informantSearch{began: time.Now(), avoided: map[string]bool{i.leader.Address: true}}
 	}
-	if len(servers) == 0 || !time.Now().Before(i.until) {
+	s := i.search
+	if s.isOverdue(ttl, silenceMax) {
+		s.asksAll, i.address = true, ""
+	}
+	if s.asksAll || len(servers) == 0 {
 		return "", false
 	}
-	untried := slices.DeleteFunc(slices.Clone(servers), func(at string) bool { return i.tried[at] })
+	untried := slices.DeleteFunc(slices.Clone(servers), func(at string) bool { return s.avoided[at] })
 	if len(untried) == 0 {
 		untried = servers
-		clear(i.tried)
+		clear(s.avoided)
 	}
 	if !slices.Contains(untried, i.address) {
-		i.address = untried[rand.N(len(untried))]
+		i.address, s.silentSince = untried[rand.N(len(untried))], time.Time{}
 	}
 	return i.address, true
 }
 
-// replace makes choose prefer other servers.
-func (i *informant) replace(address string) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if i.tried != nil {
-		i.tried[address] = true
+func (s *informantSearch) isOverdue(ttl, silenceMax time.Duration) bool {
+	limit := ttl / 10 * informantTenths
+	if s.newLeader {
+		limit += ttl / 10
 	}
+	return time.Since(s.began) >= limit || !s.silentSince.IsZero() && time.Since(s.silentSince) >= silenceMax
 }
 
-// giveUp lets this search ask all servers.
-func (i *informant) giveUp() {
+// polled notes the result of a poll that began at the given time.
+func (i *informant) polled(address string, began time.Time, p *poll) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.until = time.Time{}
-}
-
-// heardOf lets the search rely on informants for another d if the leader of this term is new. That leader needs
-// time to accept all agents, and the other voters must confirm it meanwhile.
-func (i *informant) heardOf(term uint64, d time.Duration) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if i.tried != nil && term > i.term {
-		i.term, i.until = term, time.Now().Add(d)
+	s := i.search
+	if s == nil || address != i.address { // the result is out of date
+		return
 	}
+	useless := slices.Contains(p.useless, address)
+	s.avoided[address] = useless
+	if useless || !slices.Contains(p.failed, address) {
+		s.silentSince = time.Time{}
+	} else if s.silentSince.IsZero() {
+		s.silentSince = began
+	}
+	s.newLeader = s.newLeader || p.named.address != "" && p.named.term > i.leader.Term
 }
 
 // served ends the search, because a leader has answered a heartbeat.
 func (i *informant) served(by Leader) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.tried, i.until, i.term, i.leader = nil, time.Time{}, by.Term, by.Address
+	i.search, i.leader = nil, by
 }
 
-// isAsked reports whether a search is under way that relies on informants.
-func (i *informant) isAsked() bool {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	return time.Now().Before(i.until)
+// LastAnswered returns the leader and the path of the last answer to a heartbeat, or the zero value.
+func (r *Router) LastAnswered() Leader {
+	r.informant.mu.Lock()
+	defer r.informant.mu.Unlock()
+	return r.informant.leader
 }

@@ -32,6 +32,19 @@ func (n mute) Ask(ctx context.Context, at string, q *linkpb.Question) (*linkpb.A
 	return a, nil
 }
 
+// muteFrom refuses such questions until a time.
+type muteFrom struct {
+	mute
+	from time.Time
+}
+
+func (n muteFrom) Ask(ctx context.Context, at string, q *linkpb.Question) (*linkpb.Answer, error) {
+	if time.Now().Before(n.from) {
+		return n.counting.Ask(ctx, at, q)
+	}
+	return n.mute.Ask(ctx, at, q)
+}
+
 // searchAmong returns the search of a forwarder whose leader v0 is gone. The voters v1 to v4 know no successor.
 func searchAmong(agents int, ttl time.Duration) (*search, *counting, crowd) {
 	net := &counting{asked: make(map[string]int), answering: answering{answers: make(map[string]*linkpb.TermAnswer)}}
@@ -79,6 +92,10 @@ func TestHowLongOnlyAnInformantIsAsked(t *testing.T) {
 			clear(net.answers)
 			s.cfg.Network = mute{net}
 		}},
+		{"a refusal is no silence", 100, 10 * second, 3200 * time.Millisecond, 5, func(s *search, net *counting, _ crowd) {
+			clear(net.answers)
+			s.cfg.Network = muteFrom{mute{net}, time.Now().Add(2 * second)}
+		}},
 		{"gossip knows the silent ones", 100, 10 * second, 4 * second, 1, func(s *search, net *counting, pool crowd) {
 			for i := 1; i < 4; i++ {
 				pool[i].Dead = true
@@ -87,7 +104,7 @@ func TestHowLongOnlyAnInformantIsAsked(t *testing.T) {
 			s.cfg.Network = mute{net}
 		}},
 		{"the old leader is named", 100, 10 * second, 4 * second, 2, func(_ *search, net *counting, _ crowd) { nameLeader(net, 2) }},
-		{"a new leader is named, but does not answer", 100, 10 * second, 7 * second, 2, func(_ *search, net *counting, _ crowd) {
+		{"a new leader is named, but does not answer", 100, 10 * second, 5 * second, 2, func(_ *search, net *counting, _ crowd) {
 			time.AfterFunc(2950*time.Millisecond, func() { nameLeader(net, 3) })
 		}},
 	} {
@@ -125,6 +142,23 @@ func TestInformantStaysForTheNextSearch(t *testing.T) {
 		}
 		if len(net.asked) != 1 || net.asked["v0"] > 0 {
 			t.Errorf("it asked %v", net.asked)
+		}
+	})
+}
+
+func TestInformantThatHasNotHelpedIsNotKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _, _ := searchAmong(100, 10*time.Second)
+		chosen := make(map[string]bool)
+		for range 30 {
+			at, _ := s.ChooseInformant()
+			chosen[at] = true
+			time.Sleep(time.Minute)
+			s.ChooseInformant()
+			s.informant.served(Leader{Address: "v0", Term: 2})
+		}
+		if len(chosen) == 1 {
+			t.Errorf("it always chose %v", chosen)
 		}
 	})
 }

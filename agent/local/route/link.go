@@ -177,8 +177,10 @@ func (s *search) watchBeats(ctx context.Context, up *link.Outbox[*link.Up], out 
 			s.next = p.leader
 			return
 		}
-		tries = p.backoffAfter(tries) + 1
-		s.pause(ctx, s.retryDelay(tries))
+		if !p.partial {
+			tries++
+		}
+		s.pause(ctx, s.delayAfter(p, tries))
 	}
 }
 

@@ -19,8 +19,7 @@ import (
 
 // The backoff doubles from backoffMin to backoffMax, with a jitter of 50%. For each agent in
 // gossip, backoffMax grows by backoffPerAgent and backoffMin by a tenth of that, so the load on the
-// voters does not grow with the cluster.
-// Polls of an informant are cheap, so they keep one pace: backoffMax, and a tenth of what the agents add.
+// voters does not grow with the cluster, up to shareMax.
 const (
 	backoffMin      = 10 * time.Millisecond
 	backoffMax      = 100 * time.Millisecond
@@ -198,16 +197,18 @@ func (r *Router) Run(ctx context.Context) error {
 			err = s.serveLink(ctx, to)
 		}
 		if to.address != "" && err == nil {
-			tries = 0
+			p, tries = nil, 0
 		} else if p != nil {
 			p.noLink = isUnreachable(err)
 			s.reportNoLeader(p)
-			tries = p.backoffAfter(tries)
+			if p.partial {
+				tries = 0
+			}
 		}
 		if s.next.address != "" && tries == 0 {
 			continue // the next leader is known already: no need to wait
 		}
-		if !r.pause(ctx, r.retryDelay(tries)) {
+		if !r.pause(ctx, r.delayAfter(p, tries)) {
 			break
 		}
 	}
@@ -218,11 +219,19 @@ func (r *Router) Run(ctx context.Context) error {
 func (r *Router) retryDelay(tries int) time.Duration {
 	share := time.Duration(len(r.cfg.Gossip.Agents())) * backoffPerAgent
 	d := min((backoffMin+share/10)<<min(tries, 10), backoffMax+min(share, shareMax))
-	if r.informant.isAsked() {
-		d = backoffMax + share/10
-	} else if tries > slowAfter && !r.cfg.InUse() {
+	if tries > slowAfter && !r.cfg.InUse() {
 		d += min(share*time.Duration(min(tries-slowAfter, slowSteps)), slowdownMax)
 	}
+	return d/2 + rand.N(d)
+}
+
+// delayAfter returns the pause after a poll, which may be nil. Polls of an informant are cheap, so they keep one
+// short pace, and do not count as tries.
+func (r *Router) delayAfter(p *poll, tries int) time.Duration {
+	if p == nil || !p.partial {
+		return r.retryDelay(tries)
+	}
+	d := backoffMax + time.Duration(len(r.cfg.Gossip.Agents()))*backoffPerAgent/10
 	return d/2 + rand.N(d)
 }
 

@@ -37,7 +37,7 @@ func (s *search) awaitSuccessor(ctx context.Context, out *sender) (next target) 
 		if p == nil {
 			p = s.findLeader(ctx, s.SomeVoters(), 1, s.term)
 		}
-		next, due = p.leader, time.After(s.retryDelay(slowAfter))
+		next, due = p.leader, time.After(s.delayAfter(p, slowAfter))
 	}
 	return next
 }
