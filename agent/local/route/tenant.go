@@ -53,7 +53,7 @@ type Tenant struct {
 	leader  atomic.Pointer[Leader] // nil: there is no link
 	trouble atomic.Pointer[string] // see Trouble
 	links   atomic.Uint32          // how many links the leader has, as last heard
-	named   namedLeader
+	hint    namedLeader
 
 	// Only Run uses the rest.
 	number  uint64 // of the next link
@@ -77,7 +77,7 @@ func (t *Tenant) Leader() Leader {
 
 // Trouble says why the servers refuse this sidecar, or why they or their leader cannot be reached. Otherwise it
 // returns "".
-func (t *Tenant) Trouble() string { return cmp.Or(t.reported(), t.named.unreached()) }
+func (t *Tenant) Trouble() string { return cmp.Or(t.reported(), t.hint.unreached()) }
 
 // reported returns the detail of the last report.
 func (t *Tenant) reported() string {
@@ -117,7 +117,7 @@ func (t *Tenant) serve(ctx context.Context, a *attempt) (next *attempt) {
 	leader := Leader{ServerID: w.ServerId, Address: a.address, Term: w.Term}
 	t.last, t.number = leader, max(t.number, a.number+1)
 	t.links.Store(w.Tenant.GetLinks())
-	t.named.forget()
+	t.hint.forget()
 	t.leader.Store(&leader)
 	defer t.leader.Store(nil)
 	t.report(api.Reason_REASON_NO_LEADER, "") // until a heartbeat is answered
@@ -135,7 +135,7 @@ func (t *Tenant) serve(ctx context.Context, a *attempt) (next *attempt) {
 		defer t.cfg.Parts.LinkDown()
 		for frames, err := a.conn.Recv(); err == nil; frames, err = a.conn.Recv() {
 			current.received(frames)
-			t.named.forget()
+			t.hint.forget()
 			for _, f := range frames {
 				if b := f.GetBeat(); b != nil {
 					t.links.Store(b.Links)

@@ -170,8 +170,10 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 	w := a.welcome
 	if w != nil {
 		s.unreached = 0
-		if s.named.heard(w.LeaderAddress) {
-			s.cfg.Log.Warn("no leader is reachable", "reason", s.named.unreached())
+		if w.Refusal != linkpb.Welcome_REFUSAL_NOT_LEADER {
+			s.hint.forget()
+		} else if s.hint.named(w.LeaderAddress, unreachedAfter+s.spread()) { // a new leader may be busy with logins
+			s.cfg.Log.Warn("no leader is reachable", "reason", s.hint.unreached())
 		}
 	}
 	switch why, detail := refusalOf(a); {

@@ -204,7 +204,12 @@ func TestTenantNamesTheLeaderThatItCannotReach(t *testing.T) {
 			}
 			saysAfter(time.Second, "") // this could be an ordinary failover
 			saysAfter(6*time.Second, "cannot reach the leader at a")
-			saysAfter(time.Minute, "cannot reach the leader at a")
+			s.change(func() {
+				s.refuse = map[string]*linkpb.Welcome{"c": {Refusal: linkpb.Welcome_REFUSAL_NOT_LEADER, Tenant: &linkpb.TenantWelcome{}}}
+			})
+			for range 60 {
+				saysAfter(time.Second, "cannot reach the leader at a") // although c knows no leader
+			}
 			s.change(func() { s.leader = "" })
 			saysAfter(5*time.Second, "")
 			s.change(func() { s.leader, s.term = "a", 2 })

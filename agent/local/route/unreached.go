@@ -59,25 +59,34 @@ func cannotReach(leader string) string {
 
 // namedLeader notices that the servers keep naming a leader from which a tenant's sidecar hears nothing.
 type namedLeader struct {
-	mu      sync.Mutex // guards the rest
-	address string     // "": the last server named none, or the leader has been heard
-	since   time.Time  // when address was first named
-	overdue bool       // it was still named after unreachedAfter
+	mu          sync.Mutex // guards the rest
+	address     string     // "": none has been named since the last answer of a leader
+	first, last time.Time  // when address was named
+	overdue     bool
 }
 
-// heard notes whom a server has named. It returns true when that leader first counts as unreachable.
-func (n *namedLeader) heard(address string) bool {
+// named notes whom a server has named; "" means nobody. It returns true when the same leader has first been named for
+// longer than patience. One server without a leader does not outweigh the others.
+func (n *namedLeader) named(address string, patience time.Duration) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if address == "" && time.Since(n.last) < patience {
+		return false
+	}
 	if address != n.address {
-		n.address, n.since, n.overdue = address, time.Now(), false
+		n.address, n.first, n.overdue = address, time.Now(), false
 	}
 	before := n.overdue
-	n.overdue = address != "" && time.Since(n.since) >= unreachedAfter
+	n.last, n.overdue = time.Now(), address != "" && time.Since(n.first) >= patience
 	return n.overdue && !before
 }
 
-func (n *namedLeader) forget() { n.heard("") }
+// forget is called when a leader has answered.
+func (n *namedLeader) forget() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.address, n.overdue = "", false
+}
 
 // unreached names the leader that cannot be reached, or returns "".
 func (n *namedLeader) unreached() string {
