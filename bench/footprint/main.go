@@ -15,8 +15,8 @@
 // With -floods, one tenant takes locks while another floods the leader in each way that matches.
 //
 // A figure is that of the median agent, which is a forwarder or a tenant's sidecar. The table has its median over the rounds, with the lowest and
-// the highest value. A wake-up is a voluntary context switch of any thread. Private memory is resident anonymous memory: the
-// program's file is not counted, because the kernel can drop its pages.
+// the highest value. A wake-up is a voluntary context switch of any thread. Private memory is resident anonymous memory.
+// Locked memory is the program's file, which idle agents lock as under systemd. That needs root, or "ulimit -l 65536".
 package main
 
 import (

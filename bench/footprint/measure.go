@@ -22,6 +22,11 @@ var infoLine = regexp.MustCompile(`level=(INFO|WARN|ERROR)`)
 
 // idle measures clusters that do nothing. All systems run at the same time.
 func (b *bench) idle(ctx context.Context) error {
+	stop, err := b.actAsSystemd()
+	if err != nil {
+		return err
+	}
+	defer stop()
 	var clusters []*cluster
 	for _, s := range b.systems {
 		c, err := newCluster(s, b.dir, b.keyFile)
@@ -59,15 +64,17 @@ func (b *bench) observe(ctx context.Context, d time.Duration, clusters ...*clust
 		if err != nil {
 			return err
 		}
-		var cpu, wakeUps, memory []float64
+		var cpu, wakeUps, memory, locked []float64
 		for j, u := range after {
 			cpu = append(cpu, 1000*(u.cpu-before[i][j].cpu).Seconds()/seconds)
 			wakeUps = append(wakeUps, float64(u.wakeUps-before[i][j].wakeUps)/seconds)
 			memory = append(memory, float64(u.memory)/1e6)
+			locked = append(locked, float64(u.locked)/1e6)
 		}
 		b.table.add("CPU, millicores", c.name, median(cpu))
 		b.table.add("wake-ups a second", c.name, median(wakeUps))
 		b.table.add("private memory, MB", c.name, median(memory))
+		b.table.add("locked memory, MB", c.name, median(locked))
 		b.table.add("CPU of the busiest agent, millicores", c.name, slices.Max(cpu))
 		b.table.add("private memory of the largest agent, MB", c.name, slices.Max(memory))
 	}

@@ -14,12 +14,14 @@ type usage struct {
 	cpu     time.Duration
 	wakeUps int64 // of all threads
 	memory  int64 // resident and anonymous, in bytes
+	locked  int64 // in bytes
 }
 
 var (
 	nanosOnCPU = regexp.MustCompile(`^(\d+)`)
 	switches   = regexp.MustCompile(`\nvoluntary_ctxt_switches:\s+(\d+)`)
 	anonymous  = regexp.MustCompile(`\nAnonymous:\s+(\d+) kB`)
+	locked     = regexp.MustCompile(`\nVmLck:\s+(\d+) kB`)
 )
 
 func readUsage(pid int) (usage, error) {
@@ -33,7 +35,7 @@ func readUsage(pid int) (usage, error) {
 				total += n
 			}
 		}
-		if total == 0 {
+		if total == 0 && number != locked {
 			failed = fmt.Errorf("cannot read /proc/%d/%s: has the process ended?", pid, pattern)
 		}
 		return total
@@ -42,6 +44,7 @@ func readUsage(pid int) (usage, error) {
 		cpu:     time.Duration(sum("task/*/schedstat", nanosOnCPU)),
 		wakeUps: sum("task/*/status", switches),
 		memory:  sum("smaps_rollup", anonymous) << 10,
+		locked:  sum("status", locked) << 10,
 	}
 	return u, failed
 }
