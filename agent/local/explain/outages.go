@@ -86,7 +86,7 @@ func (r *Recorder) Paused(from, now time.Duration) {
 	o.add(period{AgentPaused, from, now})
 	o.heard, o.asked = now, 0
 	r.mu.Unlock()
-	const message = "this agent was paused, or got no CPU time"
+	const message = "this agent was paused, or got no CPU time, or was short of memory"
 	if r.allows(kind{message: message, level: slog.LevelWarn}, Subject{}, now) {
 		r.log.Warn(message, "gap", (now - from).Round(time.Millisecond))
 	}

@@ -31,7 +31,8 @@ const daemonsAfter = 100 * time.Millisecond
 const never = time.Duration(math.MaxInt64)
 
 var (
-	errWardenLate = errors.New("the lock was not renewed in time, because raftlock run was paused or the host too busy")
+	errWardenLate = errors.New("the lock was not renewed in time, because raftlock run was paused or the host too busy, " +
+		"or because the job or the host was short of memory")
 	errNoRunner   = errors.New("raftlock run was killed")
 	errUnkillable = errors.New("some of the command's processes still run, because they hang in the kernel or belong to another user")
 )

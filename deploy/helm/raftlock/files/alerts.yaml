@@ -147,7 +147,7 @@ groups:
           severity: warning
         annotations:
           summary: Applications at {{ or $labels.instance "some host" }} have lost locks
-          description: Their locks reached a maximum time, or were not renewed in time. A job ran for too long, an agent or its host was down, a process was stopped, a host had no CPU time, or there was no leader for longer than the TTL allows.
+          description: Their locks reached a maximum time, or were not renewed in time. A job ran for too long, an agent or its host was down, a process was stopped, a host had no CPU time or was short of memory, or there was no leader for longer than the TTL allows.
           action: Look for "hold lost" in the agent's log, or for "session expired" in the leader's, which names the host. Compare the time with elections on the dashboard. Choose longer TTLs if elections are the cause.
           runbook: docs/alerts.md#raftlocklockslost
 
