@@ -3,6 +3,7 @@ package leader
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -41,19 +42,47 @@ type Agent struct {
 // Two agents that run on copies of one data directory have the same server id.
 func (l *Leader) Agents() []Agent {
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	out := make([]Agent, 0, len(l.links))
 	for d := range l.hosts {
-		out = append(out, Agent{
-			Name: d.hello.Agent, Incarnation: d.hello.Incarnation, Server: d.hello.Server, Relayed: d.hello.Relayed, LastBeat: d.heardAt,
-			PreferredWaitNanos: d.heard.GetPreferredWaitNanos(), Leaving: d.heard.GetLeaving(), Marked: d.heard.GetMarked(),
-			LeavingSince: d.leavingSince, Starting: d.heard.GetStarting(),
-		})
+		out = append(out, d.agent())
 	}
-	slices.SortFunc(out, func(a, b Agent) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Incarnation, b.Incarnation))
-	})
+	l.mu.Unlock() // heartbeats must not wait for the sort
+	slices.SortFunc(out, byName)
 	return out
+}
+
+// AgentsOf returns those of Agents that have this server id. Its cost does not depend on the others.
+func (l *Leader) AgentsOf(serverID string) (agents []Agent) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for d := range l.index.byServer[serverID] {
+		agents = append(agents, d.agent())
+	}
+	slices.SortFunc(agents, byName)
+	return agents
+}
+
+// PreferredWait returns the longest wait that any agent reports for a voter with --prefer-leader.
+func (l *Leader) PreferredWait(serverID string) (wait time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for d := range l.index.waiting {
+		wait = max(wait, time.Duration(d.heard.PreferredWaitNanos[serverID]))
+	}
+	return wait
+}
+
+func byName(a, b Agent) int {
+	return cmp.Or(strings.Compare(a.Name, b.Name), cmp.Compare(a.Incarnation, b.Incarnation))
+}
+
+// agent describes the agent of a host's link. The caller holds the leader's mutex.
+func (d *downlink) agent() Agent {
+	return Agent{
+		Name: d.hello.Agent, Incarnation: d.hello.Incarnation, Server: d.hello.Server, Relayed: d.hello.Relayed,
+		LastBeat: d.heardAt, PreferredWaitNanos: d.heard.GetPreferredWaitNanos(), Marked: d.heard.GetMarked(),
+		Leaving: d.heard.GetLeaving(), LeavingSince: d.leavingSince, Starting: d.heard.GetStarting(),
+	}
 }
 
 // hosts yields the links of the agents that have the cluster's key. The caller holds mu.

@@ -57,6 +57,7 @@ func (d *downlink) beatArrived(b *linkpb.Beat, silent [][]byte) bool {
 	}
 	wasLeaving := d.heard.GetLeaving()
 	d.heard, d.heardAt = b, l.clock()
+	l.index.noteBeat(d)
 	d.measureLag()
 	if b.Leaving && !wasLeaving { // computed once, so that clock drift cannot change which drain began first
 		d.leavingSince = d.heardAt - time.Duration(b.LeavingNanos)

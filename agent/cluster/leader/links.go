@@ -116,7 +116,9 @@ func (l *Leader) registerLocked(d *downlink) bool {
 		}
 		old.Close()
 		l.forgetWaits(old)
+		l.index.remove(old)
 	}
+	l.index.add(d)
 	d.heardAt = l.clock()
 	d.linkedAt = d.heardAt
 	l.links[d.hello.Incarnation] = d
@@ -129,6 +131,7 @@ func (l *Leader) registerLocked(d *downlink) bool {
 func (l *Leader) unregister(d *downlink) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.index.remove(d)
 	d.Close()
 	l.forgetWaits(d)
 	if l.links[d.hello.Incarnation] == d {

@@ -18,11 +18,10 @@ func (l *Leader) MarkTroubles(servers []*linkpb.RaftServer, self string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.clock()
-	working := l.workingLinks(now)
-	_, anonymous := working[""] // agents of 0.1.0 do not report their server id
+	anonymous := l.workingLink("", now) != nil // agents of 0.1.0 do not report their server id
 	followers := make(map[*linkpb.RaftServer]*downlink)
 	for _, m := range servers {
-		d := working[m.ServerId]
+		d := l.workingLink(m.ServerId, now)
 		if d == nil {
 			m.Unlinked = !anonymous && !l.progress.isNew(now)
 			continue
@@ -41,17 +40,15 @@ func (l *Leader) MarkTroubles(servers []*linkpb.RaftServer, self string) {
 	}
 }
 
-// workingLinks returns the direct links with a recent heartbeat, by server id. Of a restarted agent's two
+// workingLink returns a server's direct link with a recent heartbeat, or nil. Of a restarted agent's two
 // links, it returns the one that was heard last. The caller holds mu.
-func (l *Leader) workingLinks(now time.Duration) map[string]*downlink {
-	working := make(map[string]*downlink)
-	for d := range l.hosts {
+func (l *Leader) workingLink(serverID string, now time.Duration) (working *downlink) {
+	for d := range l.index.byServer[serverID] {
 		if d.heard == nil || d.hello.Relayed || now-d.heardAt >= HeartbeatTimeout {
 			continue
 		}
-		id := d.hello.Server.GetId()
-		if other := working[id]; other == nil || other.heardAt < d.heardAt {
-			working[id] = d
+		if working == nil || working.heardAt < d.heardAt {
+			working = d
 		}
 	}
 	return working

@@ -10,9 +10,9 @@ import (
 
 func TestMarkTroubles(t *testing.T) {
 	const now = time.Minute
-	l := &Leader{clock: func() time.Duration { return now }, links: make(map[uint64]*downlink)}
+	l := &Leader{clock: func() time.Duration { return now }}
 	link := func(server *linkpb.HelloServer, age time.Duration, stalled bool) {
-		l.links[uint64(len(l.links))] = &downlink{filter: trusted{}, hello: &linkpb.Hello{Server: server}, heardAt: now - age, heard: &linkpb.Beat{Stalled: stalled}}
+		l.index.add(&downlink{filter: trusted{}, hello: &linkpb.Hello{Server: server}, heardAt: now - age, heard: &linkpb.Beat{Stalled: stalled}})
 	}
 	link(&linkpb.HelloServer{Id: "well"}, time.Second, false)
 	link(&linkpb.HelloServer{Id: "stalled"}, time.Second, true)
@@ -49,9 +49,9 @@ func TestFollowersThatAreCutOff(t *testing.T) {
 		{name: "one reaches only the leader", voters: "labcd", pairs: "ab ac ad", want: "a"},
 		{name: "two halves", voters: "labcd", pairs: "ac ad bc bd", want: "abcd"},
 	} {
-		l := &Leader{clock: func() time.Duration { return now }, links: make(map[uint64]*downlink)}
+		l := &Leader{clock: func() time.Duration { return now }}
 		var servers []*linkpb.RaftServer
-		for i, id := range strings.Split(c.voters, "") {
+		for _, id := range strings.Split(c.voters, "") {
 			d := &downlink{filter: trusted{}, hello: &linkpb.Hello{Server: &linkpb.HelloServer{Id: id}}, heardAt: now, heard: &linkpb.Beat{}}
 			for _, pair := range strings.Fields(c.pairs) {
 				if other, own := strings.CutPrefix(pair, id); own {
@@ -61,7 +61,7 @@ func TestFollowersThatAreCutOff(t *testing.T) {
 			if id == c.returned {
 				d.linkedAt = now
 			}
-			l.links[uint64(i)] = d
+			l.index.add(d)
 			servers = append(servers, &linkpb.RaftServer{ServerId: id, Voter: true, Silent: id == c.silent})
 		}
 		l.MarkTroubles(servers, "l")

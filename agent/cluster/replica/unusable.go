@@ -68,9 +68,8 @@ func (s *Server) otherVoters(node *consensus.Node) []consensus.Server {
 
 // unlinked returns the voters that answer Raft, but whose agents send this leader no heartbeats.
 func (s *Server) unlinked(l *leading, voters []consensus.Server) []consensus.Server {
-	agents := l.Agents()
 	return slices.DeleteFunc(slices.Clone(voters), func(m consensus.Server) bool {
-		return l.leadership.Contact(m.ID).Silence > 0 || s.linked(string(m.ID), agents)
+		return l.leadership.Contact(m.ID).Silence > 0 || s.linked(l.AgentsOf(string(m.ID)))
 	})
 }
 

@@ -3,7 +3,6 @@ package replica
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/leader"
 	"github.com/raftlock/raftlock/agent/cluster/succession"
@@ -14,7 +13,7 @@ import (
 
 // voters describes this leader and the other voters for package succession.
 func (l *leading) voters(members *linkpb.MembersAnswer) (self succession.Voter, others []succession.Voter) {
-	cfg, agents := &l.server.cfg, l.Agents()
+	cfg := &l.server.cfg
 	var faster []*linkpb.RaftServer
 	if own := memberWith(members, cfg.Consensus.ServerID); own != nil {
 		faster = vitals.Faster(members.Servers, own)
@@ -25,18 +24,16 @@ func (l *leading) voters(members *linkpb.MembersAnswer) (self succession.Voter, 
 		if !m.Voter || m.ServerId == string(cfg.Consensus.ServerID) {
 			continue
 		}
+		agents := l.AgentsOf(m.ServerId)
 		a := l.agentOf(m.ServerId, agents)
 		v := succession.Voter{
-			ID: m.ServerId, Name: a.Name, Address: m.Address, Incarnation: a.Incarnation,
-			NotCounted: m.WhyNotCounted(), Silent: m.Silent, Unlinked: !l.server.linked(m.ServerId, agents), Stalled: m.Stalled,
+			ID: m.ServerId, Name: a.Name, Address: m.Address, Incarnation: a.Incarnation, Wait: l.PreferredWait(m.ServerId),
+			NotCounted: m.WhyNotCounted(), Silent: m.Silent, Unlinked: !l.server.linked(agents), Stalled: m.Stalled,
 			Leaving: a.Leaving || a.Server.GetForwarder(), Preferred: a.Server.GetPreferLeader(), LedSlowly: a.PreferredWaitNanos[m.ServerId] > 0,
 			Reports: m.Vitals != nil, NoRoom: m.NoRoom, Slow: vitals.Faster(members.Servers, m) != nil, Faster: slices.Contains(faster, m),
 		}
 		if v.Name == "" {
 			v.Name = cmp.Or(cfg.NameOf(v.ID), v.ID)
-		}
-		for _, other := range agents {
-			v.Wait = max(v.Wait, time.Duration(other.PreferredWaitNanos[v.ID]))
 		}
 		others = append(others, v)
 	}
@@ -49,18 +46,18 @@ func (l *leading) agentOf(id string, linked []leader.Agent) leader.Agent {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, a := range linked {
-		if a.Server.GetId() == id && a.LastBeat >= l.heard[id].LastBeat {
+		if a.LastBeat >= l.heard[id].LastBeat {
 			l.heard[id] = a
 		}
 	}
 	return l.heard[id]
 }
 
-// linked reports whether a voter's agent has a direct link, and has missed no heartbeat.
-func (s *Server) linked(id string, agents []leader.Agent) bool {
+// linked reports whether one of a voter's agents has a direct link, and has missed no heartbeat.
+func (s *Server) linked(agents []leader.Agent) bool {
 	now := s.cfg.Clock()
 	return slices.ContainsFunc(agents, func(a leader.Agent) bool {
-		return a.Server.GetId() == id && !a.Relayed && now-a.LastBeat < linkSilentAfter
+		return !a.Relayed && now-a.LastBeat < linkSilentAfter
 	})
 }
 

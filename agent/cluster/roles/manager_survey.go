@@ -2,7 +2,6 @@ package roles
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -27,6 +26,7 @@ type survey struct {
 	version, possible, mark uint32
 	remark                  string // a status line about the version
 	votersWritten           bool   // the log has the target number of voters
+	description             *description
 }
 
 // linked is the connected agent of a Raft server. If several claim the same server id, it is the
@@ -38,7 +38,7 @@ type linked struct {
 }
 
 func byServer(agents []leader.Agent, now time.Duration) map[string]linked {
-	out := make(map[string]linked)
+	out := make(map[string]linked, len(agents))
 	for _, a := range agents {
 		id := a.Server.GetId()
 		if id == "" {
@@ -60,7 +60,7 @@ func byServer(agents []leader.Agent, now time.Duration) map[string]linked {
 func (mgr *Manager) survey(servers []consensus.Server, now time.Duration) survey {
 	mgr.mu.Lock()
 	defer mgr.mu.Unlock()
-	s := survey{links: mgr.cfg.Leader.Agents()}
+	s := survey{links: mgr.cfg.Leader.Agents(), description: new(description)}
 	s.agents = byServer(s.links, now)
 	s.Leader, s.HandedOver, s.ReplaceAfter = string(mgr.cfg.Self), mgr.cfg.HandedOver(), mgr.cfg.ReplaceAfter
 	s.ReplaceSooner, s.Settling = mgr.cfg.ReplaceSooner, now-mgr.since < settleTime
@@ -83,9 +83,11 @@ func (mgr *Manager) survey(servers []consensus.Server, now time.Duration) survey
 	// While the log has no target number, the initial number still applies.
 	s.Voters = cmp.Or(voters, mgr.cfg.FirstVoters, mgr.voters, votersOf(s.Servers))
 	mgr.planVersion(&s, now)
-	for _, id := range slices.Sorted(maps.Keys(s.agents)) {
+	s.Servers = slices.Grow(s.Servers, len(s.agents))
+	for _, link := range s.links { // they are in the order of their names, which makes the plan's sorts cheap
+		id := link.Server.GetId()
 		isMember := slices.ContainsFunc(servers, func(m consensus.Server) bool { return string(m.ID) == id })
-		if a := s.agents[id]; !isMember && a.mayJoin(s.mark) {
+		if a, ok := s.agents[id]; ok && a.Incarnation == link.Incarnation && !isMember && a.mayJoin(s.mark) {
 			s.Servers = append(s.Servers, mgr.candidate(a, now))
 		}
 	}

@@ -201,7 +201,7 @@ func (s Situation) changeStandbys() (Step, bool) {
 
 // candidate returns the agent that should be the next standby: one in the zone with the fewest
 // members.
-func (s Situation) candidate() (Server, bool) {
+func (s Situation) candidate() (best Server, found bool) {
 	members, taken := map[string]int{}, map[string]bool{}
 	for _, v := range s.Servers {
 		if v.Role != None {
@@ -209,14 +209,16 @@ func (s Situation) candidate() (Server, bool) {
 			taken[v.Configured] = true // Raft refuses two servers at one address
 		}
 	}
-	candidates := filter(s.with(None), func(v Server) bool { return v.usable() && !taken[v.Address] })
-	if len(candidates) == 0 {
-		return Server{}, false
-	}
-	return slices.MinFunc(candidates, func(a, b Server) int {
+	better := func(a, b Server) bool {
 		return cmp.Or(
 			cmp.Compare(a.Behind/slow, b.Behind/slow),
 			cmp.Compare(members[a.zone()], members[b.zone()]),
-		)
-	}), true
+		) < 0
+	}
+	for _, v := range s.Servers {
+		if v.Role == None && v.usable() && !taken[v.Address] && (!found || better(v, best)) {
+			best, found = v, true
+		}
+	}
+	return best, found
 }

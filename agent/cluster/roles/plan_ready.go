@@ -37,14 +37,15 @@ func (s Situation) overdue(v Server) bool {
 
 // readiness decides, for one situation, whether starting agents are ready.
 type readiness struct {
-	Situation
+	Situation // without the candidates, because awaits goes through it for each starting agent
 	// repairable is true if the leader is about to add a missing voter or remove a dead one.
 	repairable bool
 }
 
 func (s Situation) readiness() readiness {
-	now := s.with(Voter)
 	later := s.future().with(Voter)
+	s.Servers = s.members()
+	now := s.with(Voter)
 	halfDone := len(now)%2 == 0 && len(later) < len(now) // the new voter is added, the old one not yet removed
 	return readiness{s.sorted(), s.Settling || len(without(later, now)) > 0 || halfDone}
 }

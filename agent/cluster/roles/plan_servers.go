@@ -48,7 +48,8 @@ func (s Situation) leads(v Server) bool { return v.ID == s.Leader }
 // sorted returns a copy with its servers in an order that is the same for each leader. A server
 // whose name is unknown is called by its address.
 func (s Situation) sorted() Situation {
-	s.Servers = slices.SortedFunc(slices.Values(s.Servers), func(a, b Server) int {
+	s.Servers = slices.Clone(s.Servers)
+	slices.SortFunc(s.Servers, func(a, b Server) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
 	for i := range s.Servers {
@@ -60,6 +61,11 @@ func (s Situation) sorted() Situation {
 
 func (s Situation) with(r Role) []Server {
 	return filter(s.Servers, func(v Server) bool { return v.Role == r })
+}
+
+// members returns the voters and standbys.
+func (s Situation) members() []Server {
+	return filter(s.Servers, func(v Server) bool { return v.Role != None })
 }
 
 // configuredAt returns the member that has this address in Raft's configuration.
