@@ -145,6 +145,21 @@ func (g *Guard) sidecarsOf(tenant string) []*Sidecar {
 	return slices.SortedFunc(maps.Values(a.sidecars), func(x, y *Sidecar) int { return strings.Compare(x.agent, y.agent) })
 }
 
+// firstSidecar returns the first of sidecarsOf that matches, or nil. It does not sort, because each status
+// calls it. The caller holds mu.
+func (g *Guard) firstSidecar(tenant string, matches func(*Sidecar) bool) (first *Sidecar) {
+	a := g.accounts[tenant]
+	if a == nil {
+		return nil
+	}
+	for _, s := range a.sidecars {
+		if matches(s) && (first == nil || s.agent < first.agent) {
+			first = s
+		}
+	}
+	return first
+}
+
 // Links describes the links of a tenant's sidecars, in the order of their names.
 func (g *Guard) Links(tenant string) (links []*linkpb.TenantLink) {
 	g.mu.Lock()

@@ -80,12 +80,10 @@ func (g *Guard) prefixProblem(t *tenants.Tenant) *tenants.Problem {
 			"the sidecars of the tenant %s use the prefix %.80q, but its first is now %.80q, so a name could come to mean two locks: list %.80[2]q first again",
 			t.Name, p.prefix, t.Prefixes[0])
 	}
-	for _, s := range g.sidecarsOf(t.Name) {
-		if s.prefix != nil && s.prefix.prefix != t.Prefixes[0] {
-			return tenants.ProblemPrefix.Warning(
-				"the sidecar %.100s uses the prefix %.80q, but new ones get %.80q, so a name can have two holders: undo the edit, or restart it with its programs",
-				s.agent, s.prefix.prefix, t.Prefixes[0])
-		}
+	if s := g.firstSidecar(t.Name, func(s *Sidecar) bool { return s.prefix != nil && s.prefix.prefix != t.Prefixes[0] }); s != nil {
+		return tenants.ProblemPrefix.Warning(
+			"the sidecar %.100s uses the prefix %.80q, but new ones get %.80q, so a name can have two holders: undo the edit, or restart it with its programs",
+			s.agent, s.prefix.prefix, t.Prefixes[0])
 	}
 	return nil
 }

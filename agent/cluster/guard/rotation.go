@@ -26,7 +26,7 @@ func (g *Guard) WithoutPin(pin string) *tenants.Problem {
 	defer g.mu.Unlock()
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(g.accounts)) {
-		if slices.ContainsFunc(g.sidecarsOf(name), lacksPin) {
+		if g.firstSidecar(name, lacksPin) != nil {
 			names = append(names, name)
 		}
 	}
