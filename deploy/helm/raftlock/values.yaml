@@ -83,7 +83,8 @@ zones:
   required: false
 
 # These are for the voters. Set no CPU limit: a throttled leader costs an election. No application
-# reaches a voter's socket, so its memory depends only on the locks (docs/limits.md).
+# reaches a voter's socket, so its memory depends on the locks, and on the number of agents: the
+# leader needs about 150 kB for each (docs/limits.md).
 resources:
   requests: {cpu: 250m, memory: 128Mi}
   limits: {memory: 1Gi}
