@@ -91,12 +91,24 @@ func (a *Agent) Snapshot(ctx context.Context, q *linkpb.SnapshotRequest, send fu
 // Members asks the leader at this address for the Raft configuration and its planned changes. If
 // that fails, Members returns only the configuration in this agent's own replica.
 func (a *Agent) Members(ctx context.Context, leader string) *linkpb.MembersAnswer {
+	return a.membersFrom(ctx, leader, &linkpb.Members{})
+}
+
+// BriefSurvey returns the obstacle that Survey finds while a leader is reachable. It asks nobody but that
+// leader, and only about the members.
+func (a *Agent) BriefSurvey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle string) {
+	members = a.membersFrom(ctx, leader, &linkpb.Members{Brief: true})
+	return members, a.diskObstacle(members, a.router.Leader().ServerID)
+}
+
+func (a *Agent) membersFrom(ctx context.Context, leader string, q *linkpb.Members) *linkpb.MembersAnswer {
 	if leader != "" && !a.router.IsOwn(leader) {
-		if members, err := a.askMembers(ctx, leader); err == nil {
+		members, err := a.askMembersFor(ctx, leader, q)
+		if err == nil {
 			return members
 		}
 	}
-	return a.ownMembers(nil)
+	return a.ownMembers(q)
 }
 
 // Order forwards an administrator's request to the leader. If the leader refuses it, the answer
@@ -121,6 +133,10 @@ func (a *Agent) Order(ctx context.Context, o *linkpb.Order) (*linkpb.OrderAnswer
 
 // askMembers asks another agent for the Raft configuration.
 func (a *Agent) askMembers(ctx context.Context, at string) (*linkpb.MembersAnswer, error) {
+	return a.askMembersFor(ctx, at, &linkpb.Members{})
+}
+
+func (a *Agent) askMembersFor(ctx context.Context, at string, q *linkpb.Members) (*linkpb.MembersAnswer, error) {
 	timeout := membersTimeout
 	if a.Reach() == api.Reason_REASON_OK {
 		timeout = leaderMembersTimeout
@@ -128,7 +144,7 @@ func (a *Agent) askMembers(ctx context.Context, at string) (*linkpb.MembersAnswe
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	r, err := a.cfg.Network.Ask(ctx, at, &linkpb.Question{
-		From: a.cfg.Name, Question: &linkpb.Question_Members{Members: &linkpb.Members{}},
+		From: a.cfg.Name, Question: &linkpb.Question_Members{Members: q},
 	})
 	if err != nil {
 		return nil, err

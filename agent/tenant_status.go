@@ -13,6 +13,9 @@ import (
 
 // ownMembers answers a Members question.
 func (a *Agent) ownMembers(q *linkpb.Members) *linkpb.MembersAnswer {
+	if q.GetBrief() {
+		return a.raft.BriefMembers()
+	}
 	out := a.raft.Members()
 	if a.cfg.Tenants == nil {
 		return out

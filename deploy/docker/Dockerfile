@@ -32,5 +32,5 @@ VOLUME ["/var/lib/raftlock", "/run/raftlock"]
 # 7946: gossip, UDP and TCP. 7950: Raft, and links between agents.
 EXPOSE 7946/udp 7946/tcp 7950/tcp
 # Not "healthy": a missing voter elsewhere must not fail this container's check.
-HEALTHCHECK --interval=10s --timeout=6s --start-period=30s --retries=3 CMD ["/usr/bin/raftlock", "status", "--want", "serving"]
+HEALTHCHECK --interval=10s --timeout=6s --start-period=30s --retries=3 CMD ["/usr/bin/raftlock", "status", "--want", "serving", "--brief"]
 ENTRYPOINT ["/usr/bin/raftlock-sidecar"]

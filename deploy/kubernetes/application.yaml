@@ -5,7 +5,8 @@
 # outlasts their TTL.
 #
 # The pod template is that of 0.2.0, and is not generated: Kubernetes refuses to change it in a Job
-# that exists.
+# that exists. Do not copy its liveness probe into many pods: each status makes the leader list all
+# agents. The component asks /healthz.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -4593,7 +4593,10 @@ func (x *Twin) GetAddress() string {
 type Members struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Also list the links of this tenant.
-	Tenant        string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Only the servers' states and the size of the state are wanted, so that the answer costs the same for
+	// any number of agents. Agents up to release 0.11.0 answer in full.
+	Brief         bool `protobuf:"varint,2,opt,name=brief,proto3" json:"brief,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4633,6 +4636,13 @@ func (x *Members) GetTenant() string {
 		return x.Tenant
 	}
 	return ""
+}
+
+func (x *Members) GetBrief() bool {
+	if x != nil {
+		return x.Brief
+	}
+	return false
 }
 
 type MembersAnswer struct {
@@ -6450,9 +6460,10 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x04Twin\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
-	"\aaddress\x18\x03 \x01(\tR\aaddress\"!\n" +
+	"\aaddress\x18\x03 \x01(\tR\aaddress\"7\n" +
 	"\aMembers\x12\x16\n" +
-	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"\xdd\x04\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
+	"\x05brief\x18\x02 \x01(\bR\x05brief\"\xdd\x04\n" +
 	"\rMembersAnswer\x126\n" +
 	"\aservers\x18\x01 \x03(\v2\x1c.raftlock.link.v1.RaftServerR\aservers\x12\x18\n" +
 	"\aoutlook\x18\x02 \x03(\tR\aoutlook\x12\x18\n" +

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/consensus/hraft"
@@ -94,6 +95,7 @@ func TestLeadersCostDoesNotGrowWithTheAgents(t *testing.T) {
 			twoVoters.Servers = append(twoVoters.Servers, &linkpb.RaftServer{ServerId: "host-0", Voter: true})
 			return map[string]uint64{
 				"a status":                   allocated(func() { s.Members() }),
+				"a brief status":             allocated(func() { _, _ = proto.Marshal(s.BriefMembers()) }),
 				"the check of voters' links": allocated(func() { s.unlinked(l, []consensus.Server{{ID: "s"}}) }),
 				"the review of voters":       allocated(func() { l.voters(twoVoters) }),
 			}

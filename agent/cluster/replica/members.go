@@ -24,6 +24,14 @@ func (s *Server) Members() *linkpb.MembersAnswer {
 	return out
 }
 
+// BriefMembers is Members without what the roles manager adds: the names, the plan and the other agents.
+func (s *Server) BriefMembers() *linkpb.MembersAnswer {
+	if l := s.leadingNow(); l != nil {
+		return l.members()
+	}
+	return configuration(s.Node())
+}
+
 func configuration(node *consensus.Node) *linkpb.MembersAnswer {
 	out := &linkpb.MembersAnswer{}
 	for _, m := range serversOf(node) {

@@ -83,6 +83,8 @@ type Peered interface {
 	// Survey is like Members, but adds names and diagnoses problems. obstacle, if not empty,
 	// explains why this host's applications cannot get locks.
 	Survey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle string)
+	// BriefSurvey is Survey for a brief status. It needs a reachable leader, and leaves out all names and causes.
+	BriefSurvey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle string)
 	// TenantLinks asks the leader for its tenants, and for the links of one of them.
 	TenantLinks(ctx context.Context, tenant string) (*linkpb.MembersAnswer, error)
 	// Order forwards an administrator's request to the leader.
@@ -155,8 +157,9 @@ type API struct {
 
 	abandoned throttle.Lines // for logAbandoned
 
-	asking  sync.Mutex // guards cluster
-	cluster *cluster   // the leader request in flight for Status, or nil
+	asking       sync.Mutex // guards the next two
+	cluster      *cluster   // the leader request in flight for Status, or nil
+	briefCluster *cluster   // the same for a brief status
 }
 
 // New makes the service of agent a. It starts nothing.

@@ -35,6 +35,8 @@ func (*standIn) TenantLinks(context.Context, string) (*linkpb.MembersAnswer, err
 
 func (*standIn) Survey(context.Context, string) (*linkpb.MembersAnswer, string) { return nil, "" }
 
+func (*standIn) BriefSurvey(context.Context, string) (*linkpb.MembersAnswer, string) { return nil, "" }
+
 func (*standIn) HasReplica() bool { return false }
 
 func (*standIn) ReadStale(context.Context, *linkpb.Query) (*linkpb.QueryAnswer, error) {

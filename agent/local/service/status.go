@@ -9,6 +9,7 @@ import (
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/briefstatus"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -42,7 +43,11 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 		return out, nil
 	}
 
-	c, err := s.clusterNow(ctx)
+	if briefstatus.Asked(ctx) {
+		return s.briefStatus(ctx, out)
+	}
+
+	c, err := s.clusterNow(ctx, &s.cluster, s.a.Survey)
 	if err != nil {
 		return nil, s.refusal(err, reads)
 	}
@@ -74,6 +79,26 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 	return out, nil
 }
 
+// briefStatus completes an agent's own status with what decides whether it serves. Without a leader it
+// asks nobody, because no answer could change the verdict.
+func (s *API) briefStatus(ctx context.Context, out *api.StatusResponse) (*api.StatusResponse, error) {
+	if !out.HasQuorum {
+		return out, nil
+	}
+	c, err := s.clusterNow(ctx, &s.briefCluster, s.a.BriefSurvey)
+	if err != nil {
+		return nil, s.refusal(err, reads)
+	}
+	out.HasQuorum, out.Doing = c.hasQuorum, cmp.Or(out.Doing, c.obstacle)
+	if m := c.members; m != nil {
+		out.StateBytes, out.StateMaxBytes = m.StateBytes, m.StateMaxBytes
+	}
+	return out, nil
+}
+
+// surveyFunc is Peered.Survey or Peered.BriefSurvey.
+type surveyFunc func(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle string)
+
 // cluster is what the leader says about the cluster. Without a link to a leader, only
 // members and obstacle are set.
 type cluster struct {
@@ -88,18 +113,22 @@ type cluster struct {
 }
 
 // clusterNow asks the leader about the cluster. Concurrent callers share one request, because
-// Status is not rate limited and could otherwise flood the leader.
-func (s *API) clusterNow(ctx context.Context) (*cluster, error) {
+// Status is not rate limited and could otherwise flood the leader. running points to that request.
+func (s *API) clusterNow(ctx context.Context, running **cluster, survey surveyFunc) (*cluster, error) {
 	s.asking.Lock()
-	c := s.cluster
+	c := *running
 	first := c == nil
 	if first {
 		c = &cluster{done: make(chan struct{})}
-		s.cluster = c
+		*running = c
 	}
 	s.asking.Unlock()
 	if first {
-		s.askAboutCluster(context.WithoutCancel(ctx), c) // not cancellable: other callers share the result
+		s.askAboutCluster(context.WithoutCancel(ctx), c, survey) // not cancellable: other callers share the result
+		s.asking.Lock()
+		*running = nil
+		s.asking.Unlock()
+		close(c.done)
 	}
 	select {
 	case <-c.done:
@@ -109,21 +138,15 @@ func (s *API) clusterNow(ctx context.Context) (*cluster, error) {
 	}
 }
 
-func (s *API) askAboutCluster(ctx context.Context, c *cluster) {
-	defer func() {
-		s.asking.Lock()
-		defer s.asking.Unlock()
-		s.cluster = nil
-		close(c.done)
-	}()
+func (s *API) askAboutCluster(ctx context.Context, c *cluster, survey surveyFunc) {
 	leaderID, address, term, linked := s.a.LeaderLink()
-	var survey sync.WaitGroup
-	survey.Go(func() { c.members, c.obstacle = s.a.Survey(ctx, address) })
+	var surveying sync.WaitGroup
+	surveying.Go(func() { c.members, c.obstacle = survey(ctx, address) })
 	proven := false
 	if linked {
 		c.totals, proven = s.proven(ctx)
 	}
-	survey.Wait()
+	surveying.Wait()
 	c.leaderID, c.term, c.hasQuorum = leaderID, term, proven && c.obstacle == ""
 }
 

@@ -9,9 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc/metadata"
+
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/briefstatus"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/uds/limit"
@@ -129,6 +132,23 @@ func (a *silentLeader) Send(*link.Up) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.asked++
+}
+
+func (a *silentLeader) BriefSurvey(context.Context, string) (*linkpb.MembersAnswer, string) {
+	a.Send(nil)
+	return nil, ""
+}
+
+// The probes of a whole fleet must not add to the load of a failover.
+func TestBriefStatusWithoutALeaderAsksNobody(t *testing.T) {
+	a := &silentLeader{client: (&standIn{}).Plain()}
+	defer a.client.Close()
+	s := New(a, Config{Log: slog.New(slog.DiscardHandler)})
+	sent, _ := metadata.FromOutgoingContext(briefstatus.Ask(t.Context()))
+	out, err := s.Status(metadata.NewIncomingContext(t.Context(), sent), &api.StatusRequest{})
+	if err != nil || out.HasQuorum || a.asked > 0 {
+		t.Errorf("%v, %v, after %d questions", out, err, a.asked)
+	}
 }
 
 // Status requests have no limit. So a crowd of them must not take the places of what others

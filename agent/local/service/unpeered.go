@@ -29,6 +29,10 @@ func (unpeered) Survey(context.Context, string) (members *linkpb.MembersAnswer, 
 	return &linkpb.MembersAnswer{}, ""
 }
 
+func (unpeered) BriefSurvey(context.Context, string) (members *linkpb.MembersAnswer, obstacle string) {
+	return &linkpb.MembersAnswer{}, ""
+}
+
 func (unpeered) TenantLinks(context.Context, string) (*linkpb.MembersAnswer, error) {
 	return nil, errNoPeerPort
 }

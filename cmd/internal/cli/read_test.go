@@ -148,6 +148,9 @@ func TestStatus(t *testing.T) {
 		{"it is a voter on a detour, so nobody has to start it", func(s *raftlockv1.StatusResponse) {
 			s.Starting, s.Behind, s.Nodes, s.Agent = detourtext.Reason("n1", "n1:7950"), 9, nodes("+-+"), "n2"
 		}, 1, []string{"degraded: no direct path to the leader n1 at n1:7950; stop no other host\n", "1 wait\n\nNODE  "}, 1},
+		{"it is a voter on a detour, and lacks nothing", func(s *raftlockv1.StatusResponse) {
+			s.Starting = detourtext.Reason("n1", "n1:7950")
+		}, 1, []string{"degraded: no direct path"}, 1},
 		{"fewer voters than wanted", func(s *raftlockv1.StatusResponse) { s.VotersWanted = 5 }, 1, []string{"degraded: only 3 of 5 voters\n"}, 0},
 		{"a host alone", func(s *raftlockv1.StatusResponse) { s.VotersWanted, s.Nodes = 1, nodes("+") }, 0, []string{"healthy:  yes\n"}, 0},
 		{"no leader", func(s *raftlockv1.StatusResponse) { s.HasQuorum, s.LeaderName = false, "" }, 1, []string{"no: no leader", "none known"}, 1},
@@ -205,6 +208,15 @@ func TestStatus(t *testing.T) {
 			for want, wanted := range map[string]int{"alive": 0, "serving": c.serving, "healthy": c.code} {
 				if code, _, _ := typed("status", "--want", want, "--socket", socket); code != wanted {
 					t.Errorf("--want %s: %d, want %d", want, code, wanted)
+				}
+				if want == "healthy" {
+					wanted = 64
+				} else if detourtext.Is(s.Starting) && s.Behind == 0 {
+					wanted = 0
+				}
+				code, out, errs := typed("status", "--want", want, "--brief", "--socket", socket)
+				if code != wanted || strings.Count(out+errs, "\n") > 2 || want == "serving" && (out == "serving: yes\n") != (code == 0) {
+					t.Errorf("--want %s --brief: %d, %q, %q, want %d", want, code, out, errs, wanted)
 				}
 			}
 		})

@@ -15,6 +15,7 @@ import (
 
 	"github.com/raftlock/raftlock/api/health"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/briefstatus"
 	"github.com/raftlock/raftlock/internal/detourtext"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
@@ -26,7 +27,7 @@ const (
 )
 
 func newStatus(g *global) *cobra.Command {
-	want := wantHealthy
+	want, brief := wantHealthy, false
 	cmd := g.addRequestFlags(&cobra.Command{
 		Use:   "status",
 		Short: "Show this agent and its cluster",
@@ -48,8 +49,14 @@ In a liveness probe use --want alive, or one missing voter restarts all the othe
 			if !slices.Contains(wantValues, want) {
 				return exit(exitcode.Usage, fmt.Errorf("--want must be one of %s, got %q", strings.Join(wantValues, ", "), want))
 			}
+			if brief && (want == wantHealthy || g.json) {
+				return exit(exitcode.Usage, errors.New("--brief needs --want alive or --want serving, and prints no JSON"))
+			}
 			var s raftlock.Status
 			err := g.read(cmd, func(ctx context.Context, c *raftlock.Client) (err error) {
+				if brief {
+					ctx = briefstatus.Ask(ctx)
+				}
 				s, err = c.Status(ctx)
 				return err
 			})
@@ -62,6 +69,9 @@ In a liveness probe use --want alive, or one missing voter restarts all the othe
 				}
 				return exit(exitUnknown, cannot.err)
 			}
+			if brief {
+				return reportBriefly(cmd.OutOrStdout(), s, want)
+			}
 			v := summarize(s)
 			v.code = v.exitStatus(want, s)
 			return report(cmd.OutOrStdout(), s, v, g.json)
@@ -69,6 +79,8 @@ In a liveness probe use --want alive, or one missing voter restarts all the othe
 	})
 	cmd.Flags().StringVar(&want, "want", want,
 		"exit with 0 if alive (it answers), serving (as /readyz: started, caught up, granting locks) or healthy (also no voter missing)")
+	cmd.Flags().BoolVar(&brief, "brief", false,
+		"for health checks, with --want alive or serving: print one line, and do not ask the leader about all agents")
 	// Registering fails only for a flag that does not exist.
 	_ = cmd.RegisterFlagCompletionFunc("want", cobra.FixedCompletions(wantValues, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
@@ -185,6 +197,19 @@ func votersThat(s raftlock.Status, is func(raftlock.Node) bool) string {
 		}
 	}
 	return strings.Join(names, ", ")
+}
+
+// reportBriefly says only whether the agent serves. A member on a detour does, although it is not ready.
+func reportBriefly(w io.Writer, s raftlock.Status, want string) error {
+	v, text := summarize(s), "yes"
+	if detourtext.Is(s.Starting) {
+		s.Conditions = slices.DeleteFunc(s.Conditions, func(c health.Condition) bool { return c == health.Starting })
+	}
+	if !s.Conditions.Ready() {
+		text = "no: " + strings.TrimPrefix(strings.TrimPrefix(v.text, "no: "), "degraded: ")
+	}
+	_, err := fmt.Fprintf(w, "serving: %s\n", plain(text))
+	return cmp.Or(err, exit(v.exitStatus(want, s), nil))
 }
 
 func report(w io.Writer, s raftlock.Status, v summary, asJSON bool) error {

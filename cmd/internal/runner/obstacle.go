@@ -1,15 +1,18 @@
 package runner
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync"
 	"time"
 
 	"github.com/raftlock/raftlock/cmd/internal/console"
+	"github.com/raftlock/raftlock/internal/briefstatus"
 	"github.com/raftlock/raftlock/internal/errortext"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
@@ -21,13 +24,15 @@ const (
 	// obstacleConfirm is the delay before a problem is checked again. It is reported only if it is still
 	// there.
 	obstacleConfirm = time.Second
-	// obstacleEvery is the interval between checks while there is no problem. It is long because each
-	// check asks the leader, and many runs may be waiting.
+	// obstacleEvery is the interval between checks while there is no problem. It is long because many
+	// runs may be waiting.
 	obstacleEvery = 10 * time.Second
 	// obstacleAgain is the minimum interval between two messages.
 	obstacleAgain = 30 * time.Second
 	// obstacleTimeout limits one check. An agent without a leader responds within this time.
 	obstacleTimeout = 3 * time.Second
+	// readyTimeout is the part of obstacleTimeout that /readyz may take.
+	readyTimeout = 500 * time.Millisecond
 	// holderLookupTimeout limits the time to find the holder after the wait has ended.
 	holderLookupTimeout = 500 * time.Millisecond
 )
@@ -126,8 +131,10 @@ func (w Waiting) obstacle(ctx context.Context) string {
 	if err != nil {
 		return nobody
 	}
-	_ = conn.Close()
-	s, err := w.Client.Status(ctx)
+	if isReady(ctx, conn) {
+		return ""
+	}
+	s, err := w.Client.Status(briefstatus.Ask(ctx))
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nobody
@@ -149,6 +156,20 @@ func (w Waiting) obstacle(ctx context.Context) string {
 		return "the agent reaches no leader; see raftlock status"
 	}
 	return ""
+}
+
+// isReady asks for /readyz, which costs the leader nothing, and closes conn. It returns false after any error.
+func isReady(ctx context.Context, conn net.Conn) bool {
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	_, err := io.WriteString(conn, "GET /readyz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
+	if err != nil {
+		return false
+	}
+	answer, _ := io.ReadAll(io.LimitReader(conn, 4<<10))
+	return bytes.HasPrefix(answer, []byte("HTTP/1.1 200 "))
 }
 
 // heldError is the error of a wait that ended while somebody else held the lock.
