@@ -211,8 +211,6 @@ func TestStatus(t *testing.T) {
 				}
 				if want == "healthy" {
 					wanted = 64
-				} else if detourtext.Is(s.Starting) && s.Behind == 0 {
-					wanted = 0
 				}
 				code, out, errs := typed("status", "--want", want, "--brief", "--socket", socket)
 				if code != wanted || strings.Count(out+errs, "\n") > 2 || want == "serving" && (out == "serving: yes\n") != (code == 0) {

@@ -199,12 +199,9 @@ func votersThat(s raftlock.Status, is func(raftlock.Node) bool) string {
 	return strings.Join(names, ", ")
 }
 
-// reportBriefly says only whether the agent serves. A member on a detour does, although it is not ready.
+// reportBriefly says only whether the agent serves.
 func reportBriefly(w io.Writer, s raftlock.Status, want string) error {
 	v, text := summarize(s), "yes"
-	if detourtext.Is(s.Starting) {
-		s.Conditions = slices.DeleteFunc(s.Conditions, func(c health.Condition) bool { return c == health.Starting })
-	}
 	if !s.Conditions.Ready() {
 		text = "no: " + strings.TrimPrefix(strings.TrimPrefix(v.text, "no: "), "degraded: ")
 	}
