@@ -223,17 +223,20 @@ func (n *Node) DiskDelay() time.Duration {
 	return n.cfg.DiskDelay()
 }
 
-// electionTime returns how long an attempt to win an election takes with this server and these voters.
-func (n *Node) electionTime(voters map[ServerID]Voter) time.Duration {
+// electionTime returns how long an attempt to win an election takes with this server and these voters. It
+// ignores the delays of the voter except, if that is not "".
+func (n *Node) electionTime(voters map[ServerID]Voter, except ServerID) time.Duration {
 	delays := []time.Duration{n.DiskDelay()}
-	for _, v := range voters {
-		if !v.Standby {
+	for id, v := range voters {
+		if !v.Standby && id != except {
 			delays = append(delays, v.DiskDelay)
 		}
 	}
 	var extra time.Duration
-	for _, late := range n.ballots.extraTimes() {
-		extra = max(extra, late)
+	for id, late := range n.ballots.extraTimes() {
+		if id != except {
+			extra = max(extra, late)
+		}
 	}
 	for _, delay := range delays {
 		if delay < diskHangsFrom {

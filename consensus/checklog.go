@@ -61,17 +61,18 @@ func (n *Node) compareLogs(ctx context.Context, c Candidate) logCheck {
 		}
 	}
 	answers := n.askMembers(ctx, members, n.farthest(), n.verification.fewVoters.isOver(unverifiedTimeouts*n.cfg.ElectionTimeout))
-	d := logCheck{noLongerLog: true, majority: n.majorityAnswered(members, answers), electionTime: n.electionTime(answers)}
+	d := logCheck{noLongerLog: true, majority: n.majorityAnswered(members, answers), electionTime: n.electionTime(answers, "")}
 	for id, a := range answers {
 		isVoter := hasVoter(c.Members, id) || !a.Standby
-		if isVoter && a.LogEnd.Compare(c.LogEnd) > 0 && n.mayWin(id, a.DiskDelay) {
+		mayWin := n.mayWin(id, a.DiskDelay, unverifiedTimeouts*n.electionTime(answers, id))
+		if isVoter && a.LogEnd.Compare(c.LogEnd) > 0 && mayWin {
 			d.noLongerLog = false
 		}
 	}
 	return d
 }
 
-// slowDisks has the voters with a longer log whose latest answers all named a disk that is too slow to win.
+// slowDisks has the voters whose latest answers all named a disk that is too slow to win.
 type slowDisks struct {
 	mu   sync.Mutex // guards seen
 	seen map[ServerID]period
@@ -79,9 +80,17 @@ type slowDisks struct {
 
 type period struct{ first, last time.Time }
 
-// mayWin records the disk's delay of a voter with a longer log, and reports whether that voter is worth waiting
-// for. It is not once its disk has been too slow for unverifiedTimeouts. One slow write proves nothing.
-func (n *Node) mayWin(id ServerID, delay time.Duration) bool {
+// forget is called while there is a leader, so that each election judges the disks anew.
+func (d *slowDisks) forget() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	clear(d.seen)
+}
+
+// mayWin records a voter's disk delay, and reports whether a longer log of that voter is worth waiting for. It is
+// not once its disk has been too slow for patience. That is as long as the wait would be if this voter were fast, so
+// a stalled write never makes the wait shorter than that.
+func (n *Node) mayWin(id ServerID, delay, patience time.Duration) bool {
 	disks, now, timeout := &n.verification.slowDisks, time.Now(), n.cfg.ElectionTimeout
 	disks.mu.Lock()
 	defer disks.mu.Unlock()
@@ -100,7 +109,7 @@ func (n *Node) mayWin(id ServerID, delay time.Duration) bool {
 		disks.seen = make(map[ServerID]period)
 	}
 	disks.seen[id] = slow
-	return now.Sub(slow.first) < unverifiedTimeouts*timeout
+	return now.Sub(slow.first) < patience
 }
 
 // majorityAnswered reports whether most of the voters among servers have answered. This server needs no answer.

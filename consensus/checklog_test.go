@@ -44,7 +44,8 @@ func TestHowLongAVoterWaitsForALongerLog(t *testing.T) {
 		"a sick disk":                 {slow: []period{{0, ever, 4900 * ms}}, want: 10 * s},
 		"a disk that hangs":           {slow: []period{{0, ever, time.Minute}}, want: 10 * s},
 		"a disk that falls sick":      {slow: []period{{0, 3 * s, 2400 * ms}, {3 * s, ever, 3500 * ms}}, want: 13 * s},
-		"a sick disk among slow ones": {usual: 500 * ms, slow: []period{{0, ever, 3500 * ms}}, want: 10 * s},
+		"a sick disk among slow ones": {usual: 500 * ms, slow: []period{{0, ever, 3500 * ms}}, want: 40 * s},
+		"one long stall":              {usual: 500 * ms, slow: []period{{0, 15 * s, 13 * s}}, want: 40 * s},
 		"a sick disk answers late":    {slow: []period{{0, ever, 3500 * ms}}, late: 10 * s, every: 12 * s, want: 12 * s},
 		"a sick disk and two others":  {slow: []period{{0, ever, 3500 * ms}}, rival: true, want: 10 * s},
 		"timeouts with which it wins": {slow: []period{{0, ever, 3500 * ms}}, timeout: 3 * s, want: 180 * s},
@@ -78,6 +79,19 @@ func TestHowLongAVoterWaitsForALongerLog(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestEachElectionJudgesTheDisksAnew(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := patientCluster(t, 3)
+		defer c.closePatient()
+		m, _ := c.leader()
+		m.node.mayWin("other", time.Minute, time.Second)
+		time.Sleep(5 * time.Second)
+		if !m.node.mayWin("other", time.Minute, time.Second) {
+			t.Error("a slow write from before this leadership has ended the wait")
+		}
+	})
 }
 
 // The leader is gone, and only one other server has the last entry, because a third was restored. All votes from

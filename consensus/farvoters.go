@@ -14,7 +14,7 @@ import (
 const earlyTrips = 3 + tripsPerTurn
 
 // postponeElections keeps a follower from becoming a candidate by Raft's timer, until an early election
-// has had its time. It also ends the extra time of ballots (ballots.go). It returns when the node closes.
+// has had its time. While there is a leader, it forgets who was slow in the last election. It returns when the node closes.
 func (n *Node) postponeElections() {
 	// Without this, all voters would become candidates at once if the early election fails.
 	jitter := rand.N(n.cfg.HeartbeatTimeout)
@@ -22,6 +22,7 @@ func (n *Node) postponeElections() {
 		_, leader := n.raft.LeaderWithID()
 		if leader != "" {
 			n.ballots.forgetLate()
+			n.verification.slowDisks.forget()
 		}
 		trip, timeout := n.electionTrip(leader), n.cfg.HeartbeatTimeout
 		if wait = farEvery; trip > 0 {

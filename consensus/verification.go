@@ -18,8 +18,8 @@ import (
 // (lostentries.go).
 //
 // One risk remains. Two hosts can hold the same lock if committed entries were lost from
-// restored disks, and the only other servers that have them cannot be reached, or are unknown
-// to the restored voters and the candidate. Even then the two hosts have different tokens.
+// restored disks, and the only other servers that have them cannot be reached, are too slow to win, or
+// are unknown to the restored voters and the candidate. Even then the two hosts have different tokens.
 
 // LogStatus says whether a voter has verified its log, and so whether its vote counts.
 type LogStatus int

@@ -130,7 +130,8 @@ func (w *words) renewed(v, clock time.Duration) string {
 	}
 	for _, asked := range w.shorter {
 		// A deadline that the agent had queued before it handled the request may be written after it. The client
-		// limits that one (SetTTL in session.proto).
+		// limits that one (SetTTL in session.proto). Virtual time stands still meanwhile, so this excuses the
+		// request's own instant.
 		if clock > asked.at && v > lease.HolderDeadline(clock, asked.ttl) {
 			return fmt.Sprintf("%s is told at %v of a deadline of %v; it had asked for a TTL of %v", w.to, clock, v, asked.ttl)
 		}
