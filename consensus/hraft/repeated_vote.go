@@ -24,14 +24,15 @@ const repeatWithin = time.Second
 // address still differ.
 func WithoutID(q *raft.RequestVoteRequest) *raft.RequestVoteRequest {
 	anonymous := *q
-	anonymous.ID, anonymous.Candidate = nil, q.ID
+	anonymous.ID, anonymous.Candidate = nil, q.ID //lint:ignore SA1019 it is free because it is deprecated
 	return &anonymous
 }
 
 // namesCandidate reports whether a request has its sender's id. Up to 0.11.0, one for a stale voter has only
 // the address, in both fields.
 func namesCandidate(q *raft.RequestVoteRequest) bool {
-	return len(q.ID) > 0 || len(q.Candidate) > 0 && !bytes.Equal(q.Candidate, q.Addr)
+	moved := q.Candidate //lint:ignore SA1019 see WithoutID
+	return len(q.ID) > 0 || len(moved) > 0 && !bytes.Equal(moved, q.Addr)
 }
 
 // givenVote is the last vote that this server has granted to a candidate that it can tell from others.

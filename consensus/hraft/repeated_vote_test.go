@@ -39,7 +39,7 @@ func TestRepeatedRequestGetsTheSameVote(t *testing.T) {
 				ask := func(id string, index uint64) bool {
 					answers := make(chan raft.RPCResponse, 1)
 					q := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(id), Addr: []byte("here:1")}, Term: 2, LastLogIndex: index}
-					q.Candidate = q.Addr // as the library does
+					q.Candidate = q.Addr //lint:ignore SA1019 the library still fills it in
 					if c.stale {
 						q = WithoutID(q)
 					}
