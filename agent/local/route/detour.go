@@ -48,7 +48,7 @@ func (r *Router) RelayOffer() *linkpb.RelayOffer {
 func (r *Router) detourToTry(relay string, from reply) string {
 	offer := from.GetTerm().GetRelay()
 	askedSince := r.asker.pathTo(offer.LeaderAddress).unansweredSince
-	if !r.cfg.Detours || askedSince.IsZero() || !r.headStartIsOver(time.Since(askedSince)) {
+	if !r.cfg.Detours || askedSince.IsZero() || !r.headStartIsOver(time.Since(askedSince)) || r.informant.forbidsDetour(offer.Term) {
 		return ""
 	}
 	missedSince := askedSince

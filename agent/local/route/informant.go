@@ -14,14 +14,13 @@ import (
 const (
 	// crowdFrom is the number of living agents from which a cluster is large.
 	crowdFrom = 64
-	// informantSilence is how long an informant may leave its questions unanswered. It grows with the agents whose
-	// handshakes may be ahead of this one's.
-	informantSilence         = time.Second
-	informantSilencePerAgent = 200 * time.Microsecond
 	// informantTenths is for how many tenths of the shortest TTL a search relies on informants. With the default TTL
 	// that covers an election, even after a restart of all voters. Once a new leader is named, the search gets one
 	// more tenth, in which that leader can accept all agents. The rest of the lease is for asking all servers.
 	informantTenths = 4
+	// directTenths is for how many tenths such a search takes no detour to a new leader. That leader is probably
+	// just busy, and detours would add to its handshakes.
+	directTenths = 3
 )
 
 // ChooseInformant returns the only server that this agent should ask about the cluster while it reaches no leader.
@@ -45,8 +44,7 @@ func (r *Router) ChooseInformant() (address string, ok bool) {
 			servers = append(servers, a.Address)
 		}
 	}
-	silenceMax := informantSilence + time.Duration(living)*informantSilencePerAgent
-	return r.informant.choose(servers, r.cfg.Sessions.ShortestTTL(), silenceMax)
+	return r.informant.choose(servers, r.cfg.Sessions.ShortestTTL())
 }
 
 // askInformant is like findLeader. It returns nil if this agent may ask all servers.
@@ -55,10 +53,9 @@ func (r *Router) askInformant(ctx context.Context, above uint64) *poll {
 	if !ok {
 		return nil
 	}
-	began := time.Now()
 	p := r.findLeader(ctx, []string{at}, 1, above)
 	p.partial = true
-	r.informant.polled(at, began, p)
+	r.informant.polled(at, p)
 	return p
 }
 
@@ -72,21 +69,27 @@ type informant struct {
 }
 
 type informantSearch struct {
-	began       time.Time
-	avoided     map[string]bool // the old leader, and the servers that were useless
-	silentSince time.Time       // when the informant was first asked in vain, or zero
-	newLeader   bool            // a leader of a later term has been named
-	asksAll     bool
+	began     time.Time
+	tenth     time.Duration   // of the shortest TTL
+	avoided   map[string]bool // the old leader, and the servers that were useless
+	silent    bool            // the informant has left the last question unanswered
+	newLeader bool            // a leader of a later term has been named
+	asksAll   bool
 }
 
-func (i *informant) choose(servers []string, ttl, silenceMax time.Duration) (address string, ok bool) {
+func (i *informant) choose(servers []string, ttl time.Duration) (address string, ok bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if i.search == nil {
 		i.search = &informantSearch{began: time.Now(), avoided: map[string]bool{i.leader.Address: true}}
 	}
 	s := i.search
-	if s.isOverdue(ttl, silenceMax) {
+	s.tenth = ttl / 10
+	limit := informantTenths * s.tenth
+	if s.newLeader {
+		limit += s.tenth
+	}
+	if time.Since(s.began) >= limit {
 		s.asksAll, i.address = true, ""
 	}
 	if s.asksAll || len(servers) == 0 {
@@ -98,21 +101,14 @@ func (i *informant) choose(servers []string, ttl, silenceMax time.Duration) (add
 		clear(s.avoided)
 	}
 	if !slices.Contains(untried, i.address) {
-		i.address, s.silentSince = untried[rand.N(len(untried))], time.Time{}
+		i.address, s.silent = untried[rand.N(len(untried))], false
 	}
 	return i.address, true
 }
 
-func (s *informantSearch) isOverdue(ttl, silenceMax time.Duration) bool {
-	limit := ttl / 10 * informantTenths
-	if s.newLeader {
-		limit += ttl / 10
-	}
-	return time.Since(s.began) >= limit || !s.silentSince.IsZero() && time.Since(s.silentSince) >= silenceMax
-}
-
-// polled notes the result of a poll that began at the given time.
-func (i *informant) polled(address string, began time.Time, p *poll) {
+// polled notes the result of a poll. A silent informant is kept, because it may only be busy. If the connect then
+// times out, its host is gone, and perhaps a whole zone: trying the servers in turn could take too long.
+func (i *informant) polled(address string, p *poll) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	s := i.search
@@ -120,13 +116,18 @@ func (i *informant) polled(address string, began time.Time, p *poll) {
 		return
 	}
 	useless := slices.Contains(p.useless, address)
-	s.avoided[address] = useless
-	if useless || !slices.Contains(p.failed, address) {
-		s.silentSince = time.Time{}
-	} else if s.silentSince.IsZero() {
-		s.silentSince = began
+	if useless && s.silent {
+		s.asksAll, i.address = true, ""
 	}
+	s.avoided[address], s.silent = useless, !useless && slices.Contains(p.failed, address)
 	s.newLeader = s.newLeader || p.named.address != "" && p.named.term > i.leader.Term
+}
+
+// forbidsDetour reports whether it is too early for a detour to the leader of this term. See directTenths.
+func (i *informant) forbidsDetour(term uint64) bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.search != nil && term > i.leader.Term && time.Since(i.search.began) < directTenths*i.search.tenth
 }
 
 // served ends the search, because a leader has answered a heartbeat.

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -32,17 +33,17 @@ func (n mute) Ask(ctx context.Context, at string, q *linkpb.Question) (*linkpb.A
 	return a, nil
 }
 
-// muteFrom refuses such questions until a time.
-type muteFrom struct {
+// muteUntil fails such questions at once from a time on, as after the timeout of a connect.
+type muteUntil struct {
 	mute
-	from time.Time
+	until time.Time
 }
 
-func (n muteFrom) Ask(ctx context.Context, at string, q *linkpb.Question) (*linkpb.Answer, error) {
-	if time.Now().Before(n.from) {
-		return n.counting.Ask(ctx, at, q)
+func (n muteUntil) Ask(ctx context.Context, at string, q *linkpb.Question) (*linkpb.Answer, error) {
+	if time.Now().Before(n.until) {
+		return n.mute.Ask(ctx, at, q)
 	}
-	return n.mute.Ask(ctx, at, q)
+	return n.counting.Ask(ctx, at, q)
 }
 
 // searchAmong returns the search of a forwarder whose leader v0 is gone. The voters v1 to v4 know no successor.
@@ -88,13 +89,13 @@ func TestHowLongOnlyAnInformantIsAsked(t *testing.T) {
 		{"a large cluster", crowdFrom, 10 * second, 4 * second, 1, nil},
 		{"a short TTL", crowdFrom, 5 * second, 2 * second, 1, nil},
 		{"all refuse", 100, 10 * second, 4 * second, 5, func(_ *search, net *counting, _ crowd) { clear(net.answers) }},
-		{"all are silent", 100, 10 * second, 1200 * time.Millisecond, 1, func(s *search, net *counting, _ crowd) {
+		{"all are busy", 100, 10 * second, 4200 * time.Millisecond, 1, func(s *search, net *counting, _ crowd) {
 			clear(net.answers)
 			s.cfg.Network = mute{net}
 		}},
-		{"a refusal is no silence", 100, 10 * second, 3200 * time.Millisecond, 5, func(s *search, net *counting, _ crowd) {
+		{"their hosts are gone", 100, 10 * second, 1900 * time.Millisecond, 1, func(s *search, net *counting, _ crowd) {
 			clear(net.answers)
-			s.cfg.Network = muteFrom{mute{net}, time.Now().Add(2 * second)}
+			s.cfg.Network = muteUntil{mute{net}, time.Now().Add(link.ConnectTimeout)}
 		}},
 		{"gossip knows the silent ones", 100, 10 * second, 4 * second, 1, func(s *search, net *counting, pool crowd) {
 			for i := 1; i < 4; i++ {
@@ -161,4 +162,27 @@ func TestInformantThatHasNotHelpedIsNotKept(t *testing.T) {
 			t.Errorf("it always chose %v", chosen)
 		}
 	})
+}
+
+func TestNewLeaderGetsTimeBeforeADetour(t *testing.T) {
+	for _, c := range []struct {
+		term uint64
+		want time.Duration
+	}{{2, time.Second}, {3, 3 * time.Second}} {
+		synctest.Test(t, func(t *testing.T) {
+			s, _, _ := searchAmong(100, 10*time.Second)
+			defer s.asker.close()
+			s.cfg.Detours = true
+			began := time.Now()
+			s.ChooseInformant()
+			s.asker.ask(t.Context(), "v0")
+			offer := &linkpb.TermAnswer{Relay: &linkpb.RelayOffer{LeaderAddress: "v0", Term: c.term}}
+			for s.detourToTry("v1", reply{Answer: &linkpb.Answer{Answer: &linkpb.Answer_Term{Term: offer}}, sent: time.Now()}) == "" {
+				time.Sleep(500 * time.Millisecond)
+			}
+			if took := time.Since(began); took != c.want {
+				t.Errorf("term %d: a detour after %v, want %v", c.term, took, c.want)
+			}
+		})
+	}
 }
