@@ -19,6 +19,9 @@ const (
 	stallPerSlot = 2 * time.Millisecond
 	stallMax     = time.Second
 
+	// evictAgainAfter is how long a port waits for the slot of a handshake that it has closed. Another port may get it.
+	evictAgainAfter = 10 * time.Millisecond
+
 	// turnWithin is how long after its arrival a handshake may get its turn. Diallers give up after 4 or 5 s,
 	// so later work would be wasted.
 	turnWithin = 3500 * time.Millisecond
@@ -89,11 +92,15 @@ func (g *Gate) takeSlot(ctx context.Context) bool {
 		return true
 	default:
 	}
-	for evict := g.evict; ; evict = nil {
+	var again <-chan time.Time
+	for evict := g.evict; ; {
 		select {
 		case g.slots <- struct{}{}:
 			return true
 		case evict <- struct{}{}:
+			evict, again = nil, time.After(evictAgainAfter)
+		case <-again:
+			evict = g.evict
 		case <-ctx.Done():
 			return false
 		}
@@ -132,7 +139,7 @@ func (h *Handshake) watch() {
 	}
 }
 
-// abort closes the connection with a reset. An orderly close is how older agents say that they have no key.
+// abort closes the connection with a reset, so that the kernel keeps nothing for a peer that does not answer.
 func (h *Handshake) abort() {
 	if tcp, ok := h.Conn.(*net.TCPConn); ok {
 		_ = tcp.SetLinger(0)

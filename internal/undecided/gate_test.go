@@ -260,3 +260,31 @@ func TestEvictionIsAReset(t *testing.T) {
 		t.Errorf("got %v, want a reset", err)
 	}
 }
+
+// The slot that a port frees goes to the port that has waited longer, and stays there while that one is idle.
+func TestPortEvictsAgainIfAnotherGetsTheSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := NewGate(8)
+		for range cap(g.slots) {
+			g.slots <- struct{}{}
+		}
+		var running sync.WaitGroup
+		defer running.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		running.Go(func() { g.slots <- struct{}{} }) // the other port
+		synctest.Wait()
+		running.Go(func() {
+			for range cap(g.slots) { // the stalled handshakes
+				select {
+				case <-g.evict:
+					<-g.slots
+				case <-ctx.Done():
+				}
+			}
+		})
+		if !g.takeSlot(ctx) {
+			t.Error("the port got no slot")
+		}
+	})
+}
