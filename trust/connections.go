@@ -46,9 +46,6 @@ var keyRequired = []byte{recordAlert, 3, 3, 0, 2, 2, 116}
 // a TLS record.
 var keyMissing = []byte("this agent has no key\n")
 
-// errReset means that the peer has reset the connection, as its port does with handshakes that it cannot serve.
-var errReset = errors.New("the peer has reset the connection during the handshake: it is overloaded or stopping")
-
 // ErrForeign means that the peer answered, but failed authentication: for example, the two sides
 // have no common key, or only one side has a key. The error's text gives the cause and the fix, but
 // not the address.
@@ -77,7 +74,7 @@ func (g *Guard) Dial(ctx context.Context, addr string, dial func(context.Context
 	conn, err := dial(ctx, addr)
 	if err == nil && len(credentials) > 0 {
 		conn, err = g.proveTo(ctx, conn, credentials)
-		if g.plaintext && (errors.Is(err, ErrForeign) || errors.Is(err, errReset)) { // 0.1.0 may reset
+		if g.plaintext && errors.Is(err, ErrForeign) {
 			conn, err = dial(ctx, addr)
 		}
 	}
@@ -100,13 +97,11 @@ func (g *Guard) proveTo(ctx context.Context, conn net.Conn, credentials []creden
 	switch {
 	case errors.As(err, new(tls.RecordHeaderError)):
 		return nil, foreignError("the peer has no key, or is not an agent: " + addKey)
-	case errors.Is(err, io.EOF):
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
 		// Up to 0.11.0, this is all that an agent without a key answers. It must count as foreign, or this
 		// agent could start a second cluster beside it.
 		return nil, foreignError("the peer has closed the connection during the handshake: it may be overloaded " +
 			"or stopping; if its log says that it lacks a key, " + addKey)
-	case errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE):
-		return nil, errReset
 	}
 	return nil, err
 }

@@ -247,12 +247,12 @@ func (c closing) Read([]byte) (int, error)  { return 0, c.err }
 func (closing) Close() error                { return nil }
 
 // A handshake that was merely closed does not show that the peer lacks a key. But older agents without a key
-// close in an orderly way, and must still be foreign, or be dialled in plaintext where that is allowed.
+// only close or reset, and must still be foreign, or be dialled in plaintext where that is allowed.
 func TestClosedHandshake(t *testing.T) {
-	for end, foreign := range map[error]bool{io.EOF: true, syscall.ECONNRESET: false, syscall.EPIPE: false} {
+	for _, end := range []error{io.EOF, syscall.ECONNRESET, syscall.EPIPE} {
 		dial := func(context.Context, string) (net.Conn, error) { return closing{err: end}, nil }
 		_, err := open(t, Config{KeyFile: keyFile(t, 1)}).Dial(t.Context(), "to", dial)
-		if err == nil || strings.Contains(err.Error(), "has no key") || errors.Is(err, ErrForeign) != foreign {
+		if err == nil || strings.Contains(err.Error(), "has no key") || !errors.Is(err, ErrForeign) {
 			t.Errorf("after %v: %v", end, err)
 		}
 		if _, err := open(t, Config{KeyFile: keyFile(t, 1), Plaintext: true}).Dial(t.Context(), "to", dial); err != nil {
