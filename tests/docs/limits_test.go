@@ -75,7 +75,8 @@ func TestLimitsPageIsTheCode(t *testing.T) {
 		"handshakes at the peer and gossip ports":                            count("internal/undecided/gate.go", "slotsMax") + ", or a quarter",
 		"logins at the tenants":                                              count("link/tenant_port.go", "loginsMax") + ", or a quarter",
 	}
-	page := rows(read(t, limitsPage))
+	_, limits, _ := strings.Cut(read(t, limitsPage), "\n## Locks\n") // the table above that has measurements
+	page := rows(limits)
 	for name, number := range want {
 		found, whole := false, regexp.MustCompile(`^`+regexp.QuoteMeta(number)+`[,.:;]?( |$)`)
 		for _, row := range page {
