@@ -3,7 +3,6 @@ package trust
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -22,9 +21,6 @@ const (
 	proofTimeout = 5 * time.Second
 	// unprovedMax is how many bytes a dialer may send before it is authenticated.
 	unprovedMax = 16 << 10
-	// urisMax is how many URI names a peer's certificates may have. They are parsed and kept before the peer has
-	// proved anything, and each can take 75 times its size: unprovedMax would hold more than 1 MB.
-	urisMax = 256
 	// closeTimeout is how long closing a connection may take.
 	closeTimeout = 100 * time.Millisecond
 	// refusalLogInterval is the minimum interval between log lines for the same authentication failure.
@@ -190,19 +186,9 @@ func tlsConfig(credentials []credential) *tls.Config {
 			if chosen = choose(credentials, []string{s.NegotiatedProtocol}); chosen == nil {
 				return foreignError("the peer uses TLS, but is not an agent")
 			}
-			if countURIs(s.PeerCertificates) > urisMax {
-				return foreignError(fmt.Sprintf("the peer's certificates have more than %d URI names: issue them with fewer", urisMax))
-			}
 			return chosen.check(s.PeerCertificates, time.Now())
 		},
 	}
-}
-
-func countURIs(chain []*x509.Certificate) (n int) {
-	for _, c := range chain {
-		n += len(c.URIs)
-	}
-	return n
 }
 
 // prove runs the TLS handshake, and tracks the connection so that deleting its key can close it.

@@ -3,16 +3,12 @@ package trust
 import (
 	"bytes"
 	"context"
-	"crypto/ed25519"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"io"
 	"log/slog"
 	"net"
-	"net/url"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -236,53 +232,6 @@ func TestLittleIsReadBeforeTheProof(t *testing.T) {
 	}
 }
 
-// closing is a connection whose peer ends it without an answer.
-type closing struct {
-	net.Conn
-	err error
-}
-
-func (closing) Write(p []byte) (int, error) { return len(p), nil }
-func (c closing) Read([]byte) (int, error)  { return 0, c.err }
-func (closing) Close() error                { return nil }
-
-// A handshake that was merely closed does not show that the peer lacks a key. But older agents without a key
-// only close or reset, and must still be foreign, or be dialled in plaintext where that is allowed.
-func TestClosedHandshake(t *testing.T) {
-	for _, end := range []error{io.EOF, syscall.ECONNRESET, syscall.EPIPE} {
-		dial := func(context.Context, string) (net.Conn, error) { return closing{err: end}, nil }
-		_, err := open(t, Config{KeyFile: keyFile(t, 1)}).Dial(t.Context(), "to", dial)
-		if err == nil || strings.Contains(err.Error(), "has no key") || !errors.Is(err, ErrForeign) {
-			t.Errorf("after %v: %v", end, err)
-		}
-		if _, err := open(t, Config{KeyFile: keyFile(t, 1), Plaintext: true}).Dial(t.Context(), "to", dial); err != nil {
-			t.Errorf("after %v, where plaintext is allowed: %v", end, err)
-		}
-	}
-}
-
-// Anybody can copy the public key into a certificate. One that takes much memory is refused before the server
-// waits for the signature.
-func TestCertificateWithTooManyURIs(t *testing.T) {
-	server, client := open(t, Config{KeyFile: keyFile(t, 1)}), keysOf(t, 1)[0].credential
-	pair := client.own.PrivateKey.(ed25519.PrivateKey)
-	for _, uris := range []int{urisMax, urisMax + 1} {
-		template := &x509.Certificate{URIs: slices.Repeat([]*url.URL{{Scheme: "a", Opaque: "b"}}, uris)}
-		der, err := x509.CreateCertificate(rand.Reader, template, template, pair.Public(), pair)
-		if err != nil {
-			t.Fatal(err)
-		}
-		client.own = &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: pair}
-		from := open(t, Config{KeyFile: keyFile(t, 1)})
-		from.keys[0].credential = client
-		c := connect(from, server)
-		c.close()
-		if refused := c.acceptErr != nil && strings.Contains(c.acceptErr.Error(), "URI names"); refused != (uris > urisMax) {
-			t.Errorf("with %d URIs: %v", uris, c.acceptErr)
-		}
-	}
-}
-
 // FuzzAccept: no bytes without a key are accepted, and none make Accept panic.
 func FuzzAccept(f *testing.F) {
 	g := open(f, Config{KeyFile: keyFile(f, 1, 2)})
@@ -307,3 +256,28 @@ type recorder struct {
 
 func (r *recorder) Read([]byte) (int, error)    { return 0, io.EOF }
 func (r *recorder) Write(p []byte) (int, error) { return r.Buffer.Write(p) }
+
+// closing is a connection whose peer ends it without an answer.
+type closing struct {
+	net.Conn
+	err error
+}
+
+func (closing) Write(p []byte) (int, error) { return len(p), nil }
+func (c closing) Read([]byte) (int, error)  { return 0, c.err }
+func (closing) Close() error                { return nil }
+
+// A handshake that was merely closed does not show that the peer lacks a key. But older agents without a key
+// only close or reset, and must still be foreign, or be dialled in plaintext where that is allowed.
+func TestClosedHandshake(t *testing.T) {
+	for _, end := range []error{io.EOF, syscall.ECONNRESET, syscall.EPIPE} {
+		dial := func(context.Context, string) (net.Conn, error) { return closing{err: end}, nil }
+		_, err := open(t, Config{KeyFile: keyFile(t, 1)}).Dial(t.Context(), "to", dial)
+		if err == nil || strings.Contains(err.Error(), "has no key") || !errors.Is(err, ErrForeign) {
+			t.Errorf("after %v: %v", end, err)
+		}
+		if _, err := open(t, Config{KeyFile: keyFile(t, 1), Plaintext: true}).Dial(t.Context(), "to", dial); err != nil {
+			t.Errorf("after %v, where plaintext is allowed: %v", end, err)
+		}
+	}
+}
