@@ -21,7 +21,7 @@ Only COMMAND runs under the lock. Your shell runs what follows |, > or && itself
 command is skipped. So put the whole job into one script.
 
 Exit status: the command's; 75 if the lock is held (see -E); 76 if it was lost.
-See docs/shell.md for the others, and for signals, cron and sudo.`
+See docs/shell-reference.md for the others and for signals, and docs/cron.md for cron.`
 
 // newRun returns the command run. warden is that of [runner.Config].
 func newRun(g *global, warden []string) *cobra.Command {
