@@ -26,8 +26,8 @@ type Page struct {
 	// Defaults has texts for flags whose default differs from host to host. They
 	// replace the default. The key is the name of the flag.
 	Defaults map[string]string
-	// Variable returns the name of a flag's environment variable. It is nil if the
-	// flags have none.
+	// Variable returns the name of a flag's environment variable, or "" if it has none. It is nil if all
+	// flags are without one.
 	Variable func(flag string) string
 	// ExamplesCheckedBy is the name of the test that checks the examples without
 	// running them.
@@ -138,7 +138,11 @@ func (p Page) row(f *pflag.Flag) string {
 	kind, usage := pflag.UnquoteUsage(f)
 	cells := []string{"`--" + strings.TrimSpace(f.Name+" "+kind) + "`"}
 	if p.Variable != nil {
-		cells = append(cells, "`"+p.Variable(f.Name)+"`")
+		variable := p.Variable(f.Name)
+		if variable != "" {
+			variable = "`" + variable + "`"
+		}
+		cells = append(cells, variable)
 	}
 	standard, other := p.Defaults[f.Name]
 	if !other {
@@ -153,5 +157,5 @@ func (p Page) row(f *pflag.Flag) string {
 	for i := range cells {
 		cells[i] = strings.ReplaceAll(strings.ReplaceAll(cells[i], "|", `\|`), "\n", " ")
 	}
-	return strings.ReplaceAll("| "+strings.Join(cells, " | ")+" |", "|  |", "| |")
+	return strings.ReplaceAll("| "+strings.Join(cells, " | ")+" |", "  |", " |")
 }

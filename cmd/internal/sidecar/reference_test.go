@@ -1,6 +1,7 @@
 package sidecar
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -12,13 +13,20 @@ func TestReferenceIsFresh(t *testing.T) {
 	page := reference.Page{
 		Intro:             "The agent's commands and settings.",
 		Defaults:          map[string]string{"name": "the host's name"},
-		Variable:          variable,
+		Variable:          variableIfRead,
 		ExamplesCheckedBy: "TestExamplesAreTaken",
 	}
 	cmd := bare()
 	if err := reference.Fresh("../../../docs/reference-sidecar.md", page.Markdown(cmd)); err != nil {
 		t.Error(err)
 	}
+}
+
+func variableIfRead(flag string) string {
+	if slices.Contains(notInEnvironment, flag) {
+		return ""
+	}
+	return variable(flag)
 }
 
 // bare returns the command of a host without any settings.
