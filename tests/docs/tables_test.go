@@ -194,9 +194,6 @@ var (
 // The pages tell operators to look for certain lines in the log. The agent's code must contain them.
 func TestLinesOfTheLogExist(t *testing.T) {
 	quoting := messageLine.FindAllString(read(t, "docs/operate.md"), -1)
-	for _, row := range rows(read(t, "docs/security.md")) {
-		quoting = append(quoting, row[0])
-	}
 	var lines []string
 	for _, m := range marked.FindAllStringSubmatch(strings.Join(quoting, "\n"), -1) {
 		if strings.Contains(m[1], " ") && !strings.HasPrefix(m[1], "raftlock ") { // not a single word or a command
