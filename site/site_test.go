@@ -134,17 +134,17 @@ func TestNavigationFolds(t *testing.T) {
 			t.Errorf("the open groups are %q, want %q", got, want)
 		}
 	}
-	shows("Guides for developers")
+	shows("Integrations")
 	p.Sees("#pages [aria-current]", "Run a cron job")
 
 	p.ClickOn("#query")
 	p.Press("Tab")
 	p.Press("Enter")
-	shows("Tutorials", "Guides for developers")
+	shows("Start here", "Integrations")
 	p.Press("Tab")
 	p.Press("Enter")
 	arrives(p, "docs/quickstart.html")
-	shows("Tutorials")
+	shows("Start here")
 }
 
 func TestSearchFindsTheRightPage(t *testing.T) {
