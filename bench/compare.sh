@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures the whole comparison of docs/speed.md, prints its tables, and draws docs/overload.svg.
+# Measures the comparison of docs/speed.md and bench/speed/README.md, prints its tables, and draws its plot.
 # It needs root, iproute2, redis-server and an idle machine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -22,7 +22,7 @@ table 'Reads' -measure reads -rtt 2ms -clients 1,16 -duration 1500ms
 table 'Shared sessions' -measure acquire,reads -clients 64 -share 16 -at voter -duration 1s
 table 'A short job' -measure run -duration 2s
 table 'Across regions' -measure acquire,reads,run -rtt 30ms -clients 16 -duration 2s
-table 'A killed holder or leader' -beside none -measure leader,holder -duration 1s
+table 'A killed holder' -beside none -measure holder -duration 1s
 table 'Failover at 2 ms' -measure outage -voters 3 -encrypt -rtt 2ms -duration 2s -rounds 15
 table 'Failover at 150 ms' -measure outage -voters 3 -encrypt -rtt 150ms -duration 3s -rounds 15
-table 'Overload' -overload docs/overload.svg -voters 3 -duration 4s
+table 'Overload' -overload bench/speed/overload.svg -voters 3 -duration 4s

@@ -1,6 +1,6 @@
 // Speed measures the latency and throughput of locks, and the failover time when a process dies. Beside RaftLock, it
 // measures etcd and, if you ask for it, Redlock, in the same run. All of them are real processes that sync real files.
-// docs/speed.md has results, and says how each cluster is set up.
+// README.md has results, and says how each cluster is set up.
 //
 //	go run ./bench/speed [-rtt 2ms] [-measure acquire,reads] [-clients 1,16] [-beside etcd,redlock]
 //
