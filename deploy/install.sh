@@ -31,21 +31,19 @@ done
 install -D -m 0644 deploy/systemd/raftlock.sysusers.conf "$root$prefix/lib/sysusers.d/raftlock.conf"
 mkdir -p "$root/etc/raftlock" # for what the agent is told; its mode stays as it is
 
-# The pages that the unit's Documentation= refers to, and the files for Prometheus and Grafana.
+# The manual, to which the unit's Documentation= refers, and the files for Prometheus and Grafana.
 docs=$root$prefix/share/doc/raftlock
+files=(docs/*.{md,svg,png,yaml} CHANGELOG.md bench/speed/overload.svg deploy/observe/{alerts.yaml,dashboard.json})
 install -d "$docs"
-install -m 0644 docs/*.{md,svg,png,yaml} deploy/observe/{alerts.yaml,dashboard.json} "$docs"
+install -m 0644 "${files[@]}" "$docs"
 
-# readme DIRECTORY PAGE: install a page that the source keeps beside its code, and correct the links from and to it.
-readme() {
-	sed -E 's,]\((\.\./)+docs/,](,g' "$1/README.md" >"$docs/$2"
-	sed -i "s,](\.\./$1/README\.md,]($2,g" "$docs"/*.md
-}
-readme consensus raft-library.md
-readme examples/payment payment.md
-readme sim simulation.md
-readme sim/promise promise.md
-sed -i 's,](\.\./README\.md,](simulation.md,' "$docs/promise.md"
+# The repository keeps some pages beside their code. Here they are beside the others, so all links are corrected.
+{
+	for file in "${files[@]}"; do echo "$file ${file##*/}"; done
+	printf '%s/README.md %s.md\n' \
+		sdk/go go sdk/python python sdk/node node sdk/java java examples/payment payment \
+		bench benchmarks bench/speed comparison consensus raft-library sim simulation sim/promise promise
+} | awk -f deploy/pages.awk "$docs"
 
 # complete SHELL FILE: install the completion script that the CLI generates.
 complete() {

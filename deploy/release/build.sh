@@ -59,8 +59,6 @@ programs linux "$host"
 BIN=$work/linux_$host DESTDIR=$tree deploy/install.sh
 install -m 0644 LICENSE "$tree/usr/share/doc/raftlock/copyright"
 install -m 0644 "$work/THIRD_PARTY_NOTICES" "$tree/usr/share/doc/raftlock/"
-sed 's,](docs/,](,g' CHANGELOG.md >"$tree/usr/share/doc/raftlock/CHANGELOG.md" # the pages are beside it there
-chmod 0644 "$tree/usr/share/doc/raftlock/CHANGELOG.md"
 
 # What changed in this version, as "apt changelog" wants it.
 {

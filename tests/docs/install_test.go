@@ -64,7 +64,7 @@ func TestInstallScript(t *testing.T) {
 	// The source keeps the linked pages beside their code, and in a package they are beside the others.
 	for page, linked := range map[string]string{
 		"faq.md": "payment.md", "design.md": "raft-library.md", "how-tested.md": "promise.md",
-		"promise.md": "simulation.md", "payment.md": "fencing.md",
+		"promise.md": "simulation.md", "payment.md": "fencing.md", "README.md": "python.md", "go.md": "fencing.md",
 	} {
 		docs := filepath.Join(to, "usr/share/doc/raftlock")
 		if text, err := os.ReadFile(filepath.Join(docs, page)); err != nil || !strings.Contains(string(text), "]("+linked) {
@@ -74,6 +74,7 @@ func TestInstallScript(t *testing.T) {
 			t.Error(err)
 		}
 	}
+	installedLinksWork(t, filepath.Join(to, "usr/share/doc/raftlock"))
 	n := 0
 	for _, b := range blocks("docs/install.md", read(t, "docs/install.md")) {
 		for line := range strings.Lines(b.text) {
@@ -87,5 +88,31 @@ func TestInstallScript(t *testing.T) {
 	}
 	if n < 3 {
 		t.Errorf("only %d units found", n)
+	}
+}
+
+var relativeLink = regexp.MustCompile(`\]\(([^)#:\s]+)[)#]`)
+
+func installedLinksWork(t *testing.T, docs string) {
+	t.Helper()
+	installed, err := filepath.Glob(filepath.Join(docs, "*.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	links := 0
+	for _, page := range installed {
+		text, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range relativeLink.FindAllStringSubmatch(string(text), -1) {
+			links++
+			if _, err := os.Stat(filepath.Join(docs, m[1])); err != nil {
+				t.Errorf("the installed %s links to %s, which is not installed", filepath.Base(page), m[1])
+			}
+		}
+	}
+	if links < 500 {
+		t.Errorf("only %d links found", links)
 	}
 }
