@@ -21,8 +21,8 @@
 //
 // Stopping an agent releases no lock of a living process.
 //
-// ARCHITECTURE.md, "Goroutines", lists the goroutines. Run returns after the goroutines that it
-// started have ended. The exception is the probe of [Agent.Progress], because a disk that hangs
-// would keep the agent from stopping. Goroutines that serve links belong to the server of the peer
-// port, which waits for them.
+// Goroutines: Run starts one for the ticker, which checks deadlines and sends heartbeats, and one for each part
+// that has work of its own. It returns after they have ended.
+// The exception is the probe of [Agent.Progress], because a disk that hangs would keep the agent from stopping.
+// Goroutines that serve links belong to the server of the peer port, which waits for them.
 package agent
