@@ -3,7 +3,8 @@
 #   awk -f deploy/pages.awk DIRECTORY <LIST
 #
 # Each line of the list has a file's path in the repository, and its name in the directory. Only the Markdown files
-# are copied. A link to a file that is not in the list becomes text, with the file's path.
+# are copied. A link to a file that is not in the list becomes text, with the file's path. Code needs no
+# exception: TestLinksLeadSomewhere keeps out of the pages whatever only looks like a link.
 
 BEGIN {
 	directory = ARGV[1]

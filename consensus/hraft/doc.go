@@ -13,4 +13,8 @@
 // Each fault_*.go is one repair. It says what the library does wrong and when, and how the repair
 // works. consensus/README.md lists them all, with their upstream issues and the tests that show
 // each fault on the library alone.
+//
+// Goroutines: the transport has receivers of appends, and one for each append in a pipeline and each spare
+// connection. One writes a leader's entries or a candidate's vote, one moves entries from the journal into
+// raft.db, and one takes snapshots and cuts the log.
 package hraft
