@@ -92,9 +92,9 @@ func TestReaderFindsAnErrorAndAGuide(t *testing.T) {
 				p.ClickOn("#menu")
 				look("menu")
 			}
-			p.ClickOn(`#pages details:has(a[href$="sdk/go/README.html"]) summary`)
-			p.ClickOn(`#pages a[href$="sdk/go/README.html"]`)
-			arrives(p, "sdk/go/README.html")
+			p.ClickOn(`#pages details:has(a[href$="sdk/node/README.html"]) summary`)
+			p.ClickOn(`#pages a[href$="sdk/node/README.html"]`)
+			arrives(p, "sdk/node/README.html")
 			p.Sees("article", "Fence a write")
 			look("guide")
 		})
