@@ -36,23 +36,39 @@ func TestSchedules(t *testing.T) {
 		began := time.Now()
 		want, more = math.MaxInt32, func() bool { return time.Since(began) < long }
 	}
-	for n := uint64(0); more() && !t.Failed(); n += 2 {
-		if n > want+want/2+10 {
-			t.Fatalf("only %d of %d schedules exercised what they must", sum.counted(), n)
-		}
+	var n uint64
+	runPair := func() {
 		t.Run(fmt.Sprintf("pair-%d", n/2), func(t *testing.T) {
-			for i := range uint64(2) {
-				t.Run(strconv.FormatUint(seed+n+i, 10), func(t *testing.T) {
+			for _, seed := range []uint64{seed + n, seed + n + 1} {
+				t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 					t.Parallel()
-					runSchedule(t, seed+n+i, sum)
+					runSchedule(t, seed, sum)
 				})
 			}
 		})
+		n += 2
+	}
+	for more() && !t.Failed() {
+		if n > want+want/2+10 {
+			t.Fatalf("only %d of %d schedules exercised what they must", sum.counted(), n)
+		}
+		runPair()
+	}
+	if sum.n < 200 || sum.far > 0 { // far schedules are shorter, and have their own test of what counts
+		sum.print(t)
+		return
+	}
+	// A rare fault is drawn in a fifth of the schedules, and there are dozens of those. By chance, one of them
+	// often falls short, and then more schedules make up for it.
+	least := sum.n / 8
+	for most := n + n/2; n < most && len(sum.faultsBelow(least)) > 0 && !t.Failed(); {
+		runPair()
 	}
 	sum.print(t)
-	if sum.n >= 200 && sum.far == 0 { // far schedules are shorter, and have their own test of what counts
-		sum.require(t)
+	for _, name := range sum.faultsBelow(least) {
+		t.Errorf("only %d times %q in %d schedules", sum.faults[name], name, sum.n)
 	}
+	sum.require(t)
 }
 
 // Without that, far schedules would show nothing that the others do not.
@@ -185,14 +201,19 @@ func quantile(of []time.Duration, percent int) time.Duration {
 	return of[(len(of)-1)*percent/100].Round(time.Millisecond)
 }
 
-// require fails the run if it exercised too little of anything. The bounds are between a third
-// and a half of the usual numbers.
-func (x *totals) require(t *testing.T) {
+// faultsBelow returns the names of the faults that have struck fewer than least times.
+func (x *totals) faultsBelow(least int) (names []string) {
 	for _, f := range faults {
-		if x.faults[f.name] < x.n/8 {
-			t.Errorf("only %d times %q in %d schedules", x.faults[f.name], f.name, x.n)
+		if x.faults[f.name] < least {
+			names = append(names, f.name)
 		}
 	}
+	return names
+}
+
+// require fails the run if it had too few events of any kind. The bounds are between a third
+// and a half of the usual numbers.
+func (x *totals) require(t *testing.T) {
 	for what, percent := range map[string]int{
 		"elections": 300, "links": 1500, "hellos": 1500, "fail-stops": 25, "detours": 15,
 		"opened": 3000, "resumed": 300, "expired": 300, "ended": 3000, "ttl": 500,
