@@ -60,14 +60,10 @@ func TestSchedules(t *testing.T) {
 	}
 	// A rare fault is drawn in a fifth of the schedules, and there are dozens of those. By chance, one of them
 	// often falls short, and then more schedules make up for it.
-	least := sum.n / 8
-	for most := n + n/2; n < most && len(sum.faultsBelow(least)) > 0 && !t.Failed(); {
+	for most := n + n/2; n < most && len(sum.tooRare()) > 0 && !t.Failed(); {
 		runPair()
 	}
 	sum.print(t)
-	for _, name := range sum.faultsBelow(least) {
-		t.Errorf("only %d times %q in %d schedules", sum.faults[name], name, sum.n)
-	}
 	sum.require(t)
 }
 
@@ -201,19 +197,22 @@ func quantile(of []time.Duration, percent int) time.Duration {
 	return of[(len(of)-1)*percent/100].Round(time.Millisecond)
 }
 
-// faultsBelow returns the names of the faults that have struck fewer than least times.
-func (x *totals) faultsBelow(least int) (names []string) {
+// tooRare returns the names of the faults that have struck less than once in eight schedules.
+func (x *totals) tooRare() (names []string) {
 	for _, f := range faults {
-		if x.faults[f.name] < least {
+		if x.faults[f.name] < x.n/8 {
 			names = append(names, f.name)
 		}
 	}
 	return names
 }
 
-// require fails the run if it had too few events of any kind. The bounds are between a third
+// require fails the run if it exercised too little of anything. The bounds are between a third
 // and a half of the usual numbers.
 func (x *totals) require(t *testing.T) {
+	for _, name := range x.tooRare() {
+		t.Errorf("only %d times %q in %d schedules", x.faults[name], name, x.n)
+	}
 	for what, percent := range map[string]int{
 		"elections": 300, "links": 1500, "hellos": 1500, "fail-stops": 25, "detours": 15,
 		"opened": 3000, "resumed": 300, "expired": 300, "ended": 3000, "ttl": 500,
