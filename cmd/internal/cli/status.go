@@ -298,7 +298,10 @@ func repair(s raftlock.Status, v summary) []string {
 	switch {
 	case detourtext.Is(s.Starting) && slices.Equal(v.gone, []string{s.Agent}): // the outlook has the advice
 	case len(v.gone) > 0 && s.HasQuorum:
-		return []string{"start the missing voters; for a dead host see docs/hosts.md#remove-a-dead-host" + orKubernetes}
+		return []string{
+			"start the missing voters; for a dead host see docs/hosts.md#remove-a-dead-host" + orKubernetes,
+			"if they already run, see docs/operate.md#a-voter-is-missing",
+		}
 	case len(v.gone) > 0, s.ClusterID != "" && s.Conditions.Has(health.NoQuorum):
 		return []string{"if voters are down, start them with their disks: see docs/alerts.md#raftlocknoleader" + orKubernetes}
 	case s.Conditions.Worst() == health.TooFewVoters: // the leader may have removed dead voters by now
