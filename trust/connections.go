@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"net"
@@ -19,8 +18,6 @@ import (
 const (
 	// proofTimeout limits the handshake in which both sides authenticate.
 	proofTimeout = 5 * time.Second
-	// unprovedMax is how many bytes a dialer may send before it is authenticated.
-	unprovedMax = 16 << 10
 	// closeTimeout is how long closing a connection may take.
 	closeTimeout = 100 * time.Millisecond
 	// refusalLogInterval is the minimum interval between log lines for the same authentication failure.
@@ -131,11 +128,11 @@ func (g *Guard) accept(conn net.Conn) (net.Conn, error) {
 	if _, err := io.ReadFull(conn, first[:]); err != nil {
 		return nil, err
 	}
-	peeked := &peekedConn{Conn: conn, peeked: first[:], left: unprovedMax}
+	peeked := &peekedConn{Conn: conn, peeked: first[:], left: helloMax}
 	credentials := g.credentials()
 	switch {
 	case first[0] == recordHandshake && len(credentials) > 0:
-		proved, err := g.prove(context.Background(), tls.Server(peeked, tlsConfig(credentials)), credentials)
+		proved, err := g.proveFrom(peeked, credentials)
 		if err != nil {
 			return nil, err
 		}
@@ -298,31 +295,3 @@ func (c *dialledConn) Read(p []byte) (int, error) {
 	}
 	return n, err
 }
-
-// peekedConn is a connection of which some bytes were already read. Its Read returns these
-// bytes first.
-type peekedConn struct {
-	net.Conn
-	peeked []byte
-	left   int // how many more bytes may be read; -1: no limit
-}
-
-// Read implements net.Conn.
-func (c *peekedConn) Read(p []byte) (int, error) {
-	if len(c.peeked) > 0 {
-		n := copy(p, c.peeked)
-		c.peeked = c.peeked[n:]
-		return n, nil
-	}
-	if c.left < 0 {
-		return c.Conn.Read(p)
-	}
-	if c.left == 0 {
-		return 0, errTooMuch
-	}
-	n, err := c.Conn.Read(p[:min(len(p), c.left)])
-	c.left -= n
-	return n, err
-}
-
-var errTooMuch = fmt.Errorf("the peer sent %d bytes without authenticating", unprovedMax)

@@ -227,7 +227,7 @@ func TestLittleIsReadBeforeTheProof(t *testing.T) {
 	// The header of a handshake message says that 60,000 bytes follow.
 	record := append([]byte{recordHandshake, 3, 1, 0x40, 0, 1, 0, 0xea, 0x60}, make([]byte, 0x4000-4)...)
 	conn := &said{bytes: bytes.NewReader(bytes.Repeat(record, 5))}
-	if _, err := server.Accept(conn); !errors.Is(err, errTooMuch) || !conn.closed || conn.read > 1+unprovedMax {
+	if _, err := server.Accept(conn); !errors.Is(err, errTooMuch) || !conn.closed || conn.read > 1+helloMax {
 		t.Errorf("got %v after %d bytes, closed: %v", err, conn.read, conn.closed)
 	}
 }

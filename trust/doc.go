@@ -4,6 +4,7 @@
 //   - keyfile.go: the lines of the key file, and what is derived from each
 //   - packets.go: the encryption of gossip packets
 //   - connections.go: connections, on which both sides prove a key in a TLS 1.3 handshake
+//   - unproved.go: the limits on a dialer that has proved nothing yet
 //   - credentials.go: what authenticates a connection: a key, or the user's own certificate
 //   - guard.go: reading the files, at the start and when they change
 //   - pinned.go: TLS on the tenants' port, where a sidecar has no key and pins the servers' certificate

@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftlock/raftlock/internal/filewatch"
 	"github.com/raftlock/raftlock/internal/throttle"
+	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -60,6 +61,8 @@ type Guard struct {
 	keyFile, certificateFiles []string
 	// refusals has the recently logged refusals, so that they are not logged again.
 	refusals throttle.Lines
+	// largeProofs has the incoming handshakes that have exceeded smallProofMax.
+	largeProofs *undecided.Conns
 
 	mu          sync.Mutex // guards the rest
 	keys        []clusterKey
@@ -72,6 +75,7 @@ type Guard struct {
 func Open(c Config) (*Guard, error) {
 	g := &Guard{config: c, log: c.Log, plaintext: c.Plaintext || c.KeyFile == "", changed: make(chan struct{}), connections: map[*provedConn]struct{}{}}
 	g.refusals.Interval = refusalLogInterval
+	g.largeProofs = undecided.New(largeProofsMax)
 	if g.log == nil {
 		g.log = slog.New(slog.DiscardHandler)
 	}

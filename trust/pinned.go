@@ -152,11 +152,11 @@ func (l *serverListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	limited := &peekedConn{Conn: conn, left: unprovedMax}
+	limited := &peekedConn{Conn: conn, left: helloMax}
 	return &serverConn{abruptConn{tls.Server(limited, l.config)}, limited}, nil
 }
 
-// serverConn reads at most unprovedMax bytes during its handshake.
+// serverConn reads at most helloMax bytes during its handshake, in which a sidecar sends no certificate.
 type serverConn struct {
 	abruptConn
 	limited *peekedConn

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -71,6 +73,12 @@ func TestOnlyAPinnedServerIsAccepted(t *testing.T) {
 		}
 		if err := echo(first); err != nil {
 			t.Errorf("the pinned certificate: %v", err)
+		}
+		raw, _ := network.Dial()
+		defer raw.Close()
+		largeHello := &tls.Config{InsecureSkipVerify: true, NextProtos: slices.Repeat([]string{"a"}, helloMax/2)}
+		if tls.Client(raw, largeHello).Handshake() == nil {
+			t.Error("a large ClientHello was answered")
 		}
 		_ = os.WriteFile(path, []byte("damaged"), 0o600)
 		time.Sleep(3 * time.Second)

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// slotsMax bounds the memory of handshakes: a peer without the key can make one hold about 800 kB.
+	// slotsMax bounds the memory of handshakes, together with the limits in trust/unproved.go.
 	slotsMax = 1024
 	// turnsMax is how many handshakes may compute their first answer at a time. Without this limit, a crowd
 	// would be ahead of Raft's heartbeats in the scheduler's queue.

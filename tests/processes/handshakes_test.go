@@ -34,16 +34,22 @@ type crowded struct {
 	guard *trust.Guard
 }
 
+// requireFiles returns the hard limit on open files. It fails the test if that is too low.
+func requireFiles(t *testing.T, needed uint64) uint64 {
+	var files unix.Rlimit
+	must(t, unix.Getrlimit(unix.RLIMIT_NOFILE, &files))
+	if files.Max < needed {
+		t.Fatalf("this test needs %d open files, and the hard limit is %d", needed, files.Max)
+	}
+	return files.Max
+}
+
 // newCrowded starts voters that may open this many files, or as many as this host allows.
 func newCrowded(t *testing.T, descriptors uint64) crowded {
 	needs.Long(t)
-	var files unix.Rlimit
-	must(t, unix.Getrlimit(unix.RLIMIT_NOFILE, &files))
-	if files.Max < 2*handshakeCrowd {
-		t.Fatalf("this test needs %d open files, and the hard limit is %d", 2*handshakeCrowd, files.Max)
-	}
+	allowed := requireFiles(t, 2*handshakeCrowd)
 	c, key := newCluster(t, plan{agents: 3, expect: 3}), newKeyLine(t)
-	limited := []string{"-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, min(descriptors, files.Max)), program(agentProgram)}
+	limited := []string{"-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, min(descriptors, allowed)), program(agentProgram)}
 	for _, a := range c.agents {
 		a.hasKeys(key)
 		all := slices.Concat(limited, a.args, []string{"--key-file", a.keyFile()})
