@@ -136,7 +136,7 @@ func (c *Cluster) served(clusterID string, members ...*Member) {
 	}
 }
 
-// leaderless waits until no agent reaches a leader.
+// leaderless waits until no agent reaches a leader, and none leads. A new leader leads before anybody reaches it.
 func (c *Cluster) leaderless() {
 	c.Wait(time.Minute, "agents that have lost their leader", func() bool {
 		for _, m := range c.Members() {
@@ -144,7 +144,7 @@ func (c *Cluster) leaderless() {
 				return false
 			}
 		}
-		return true
+		return c.Leader() == nil
 	})
 }
 
