@@ -200,6 +200,10 @@ var faults = []fault{
 		}
 	}},
 	{"break all streams", 1, true, func(x *strike) {
+		if x.s.far() && x.s.c.cfg.QueueMax != 0 {
+			// A tiny queue admits one or two resumes in each round trip, so the last can come after the shortest TTL.
+			x.s.c.Checks.disturb(0)
+		}
 		for _, a := range x.s.alive(nil) {
 			a.Break()
 		}
