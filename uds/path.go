@@ -95,7 +95,7 @@ func (k *claim) listen(mode os.FileMode, gid int) (_ *net.UnixListener, err erro
 		}
 	}()
 	if err := os.Chown(fresh, -1, gid); err != nil {
-		return nil, fmt.Errorf("change its group to %d (the agent must be root or a member of that group): %w", gid, err)
+		return nil, fmt.Errorf("change its group to %d (the agent's user must be a member of that group): %w", gid, err)
 	}
 	if err := os.Chmod(fresh, mode); err != nil {
 		return nil, err

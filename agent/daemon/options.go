@@ -301,7 +301,7 @@ func (o Options) validateNetwork(bad complain) {
 	bad(err == nil && bind.IsUnspecified() && o.Advertise == "",
 		"--bind %s is a wildcard: set --advertise to the address at which other agents reach this host", o.Bind)
 	bad(err == nil && !bind.IsLoopback() && o.KeyFile == "" && !o.InsecurePlaintext,
-		"--bind %s can be reached by others, so the agents need a key: make one with \"(set -o noclobber; raftlock-sidecar key new > cluster.key)\", copy this file to every host, and name it with --key-file. "+
+		"--bind %s can be reached by others, so the agents need a key: make one with \"(umask 077; set -o noclobber; raftlock-sidecar key new > cluster.key)\", copy this file to every host, and name it with --key-file. "+
 			"Or trust everybody who reaches the ports, with --insecure-plaintext", o.Bind)
 	bad(o.Dev && err == nil && !bind.IsLoopback(), "--dev listens on loopback only: remove either --bind %s or --dev", o.Bind)
 	for _, p := range []struct {

@@ -251,8 +251,8 @@ func socketDenied(dial error) *Error {
 		return nil
 	}
 	return &Error{Reason: raftlockv1.Reason_REASON_DENIED, Applied: AppliedNo, cause: fmt.Errorf(
-		"%w; this process probably lacks the group that owns the socket (ls -l shows it): "+
-			"add its user to that group and log in again. A change of user can drop the group: "+
+		"%w; this process probably lacks the group that owns the socket (ls -lL shows it): "+
+			"if that group is only for locks, add the user to it and log in again. A change of user can drop the group: "+
 			"see docs/operate.md#permission-denied-on-the-socket", dial)}
 }
 

@@ -90,7 +90,7 @@ var others = []string{
 	"ignore-daemonsets", "delete-emptydir-data", "patch-file", // kubectl drain and patch
 	"max-surge", "max-unavailable", "no-index", "find-links", "save-dev", // gcloud, pip, npm
 	"append", "groups", // usermod
-	"initgroups", "group", // gunicorn
+	"initgroups", "group", "clear-groups", // gunicorn, setpriv
 	"global",                                // git config
 	"now", "since", "strict", "build", "rm", // systemctl, journalctl, mypy, docker
 	"from-file", "for", "labels", "restart", "image", "image-pull-policy", "command", "dry-run", "local", "external-name", "cert", "key", // kubectl

@@ -13,8 +13,8 @@ import (
 
 const (
 	// SocketDeniedHint is the advice for a user who may not open the socket.
-	SocketDeniedHint = "this process probably lacks the group that owns the socket (ls -l shows it): " +
-		"add its user to that group and log in again, or run as root. A change of user can drop the group: " +
+	SocketDeniedHint = "this process probably lacks the group that owns the socket (ls -lL shows it): " +
+		"if that group is only for locks, add the user to it and log in again. A change of user can drop the group: " +
 		"see docs/operate.md#permission-denied-on-the-socket"
 	// UpgradeHint is the advice if not every agent supports the request yet.
 	UpgradeHint = "upgrade and start all agents, then run raftlock admin finish-upgrade"

@@ -32,8 +32,8 @@ all agents have it, delete the old one on all hosts.`,
 		Use:   "new",
 		Short: "Print a new key",
 		Long:  `Print a new key. If the output is a file, only its owner and group keep access.`,
-		Example: `  (set -o noclobber; raftlock-sidecar key new > cluster.key)  # then copy it to all hosts
-  raftlock-sidecar key new >> cluster.key                     # add a key, to rotate`,
+		Example: `  (umask 077; set -o noclobber; raftlock-sidecar key new > cluster.key)  # then copy it to all hosts
+  raftlock-sidecar key new >> cluster.key                                # add a key, to rotate`,
 		Args:              noArguments,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {

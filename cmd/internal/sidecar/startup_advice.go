@@ -83,7 +83,7 @@ func (in installation) permissionAdvice(path string) string {
 		return fmt.Sprintf("\nthe agent runs as %s: check the owner and the mode of this path, and of the directories above it."+
 			" The unit also hides /home and /root (ProtectHome=yes)", userName(in.uid))
 	}
-	return "\nthis user may not write there. To try RaftLock out, give --dev. As a service, start it by its unit (sudo systemctl start raftlock) or as root." +
+	return "\nthis user may not write there. To try RaftLock out, give --dev. As a service, start it by its unit (sudo systemctl start raftlock)." +
 		"\nOtherwise choose places that this user may write to, with --data-dir, --socket and --admin-socket"
 }
 

@@ -44,7 +44,8 @@ func TestWhatToDo(t *testing.T) {
 		want     []string
 		unwanted string
 	}{
-		{"an ordinary user", byHand, pathError("/var/lib/raftlock", syscall.EACCES), []string{"--dev", "systemctl start raftlock", "as root", "--data-dir", "--socket"}, "chown"},
+		{"an ordinary user", byHand, pathError("/var/lib/raftlock", syscall.EACCES), []string{"--dev", "systemctl start raftlock", "--data-dir", "--socket"}, "chown"},
+		{"the agent needs no root", byHand, pathError("/var/lib/raftlock", syscall.EACCES), nil, "as root"},
 		{"the service's data, by hand", byHand, pathError(dir, syscall.EPERM), []string{"systemctl start raftlock"}, "chown"},
 		{"root's data, by hand", installation{uid: stranger, dataDir: "/usr"}, pathError("/usr", syscall.EPERM), []string{"belongs to root", "If only this agent uses", "chown"}, "as root"},
 		{"a socket", byHand, &net.OpError{Op: "listen", Net: "unix", Err: bind}, []string{"--socket"}, "chown"},

@@ -49,8 +49,8 @@ export function rethrow(error: RaftLockError): never {
 /** Returns the message for a socket that this process may not open. */
 export function socketDenied(path: string): string {
   return (
-    `this user may not open ${path}; this process probably lacks the group that owns the socket (ls -l shows it): ` +
-    'add its user to that group and log in again. A change of user can drop the group: ' +
+    `this user may not open ${path}; this process probably lacks the group that owns the socket (ls -lL shows it): ` +
+    'if that group is only for locks, add the user to it and log in again. A change of user can drop the group: ' +
     'see docs/operate.md#permission-denied-on-the-socket'
   );
 }

@@ -59,9 +59,11 @@ def socket_denied(err: PermissionError, where: str) -> DeniedError:
     """Make the error for a user who may not open the socket. Trying again does not help then."""
     denied = DeniedError(
         f"connect to {where}: {err.strerror};"
-        " this process probably lacks the group that owns the socket (ls -l shows it):"
-        " add its user to that group and log in again. A change of user can drop the group,"
-        " as gunicorn --user does without --initgroups: see docs/operate.md#permission-denied-on-the-socket"
+        " this process probably lacks the group that owns the socket (ls -lL shows it):"
+        " if that group is only for locks, add the user to it and log in again."
+        " A change of user can drop the group, so start a server as its user, as with systemd's User=."
+        " For gunicorn, setpriv --clear-groups gunicorn --user USER --group raftlock works too:"
+        " see docs/operate.md#permission-denied-on-the-socket"
     )
     denied.__cause__ = err
     return denied

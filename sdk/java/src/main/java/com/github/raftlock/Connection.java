@@ -23,9 +23,9 @@ import java.util.Queue;
  */
 final class Connection implements AutoCloseable {
   static final String DENIED_ADVICE =
-      "; this process probably lacks the group that owns the socket (ls -l shows it): add its user"
-          + " to that group and log in again. A change of user can drop the group: see"
-          + " docs/operate.md#permission-denied-on-the-socket";
+      "; this process probably lacks the group that owns the socket (ls -lL shows it): if that"
+          + " group is only for locks, add the user to it and log in again. A change of user can"
+          + " drop the group: see docs/operate.md#permission-denied-on-the-socket";
 
   private static final String HOST_SOCKET = "/run/raftlock.sock";
   private static final String POD_SOCKET = "/run/raftlock/raftlock.sock";
