@@ -30,6 +30,8 @@ kubectl() {
 	*'key new') raftlock-sidecar key new ;;
 	*'/dev/stdin --dry-run'*) cat ;;
 	*--dry-run*) cat raftlock.key ;;
+	*'/dev/stdin') cat >copy ;;
+	*'delete secret'*) touch deleted ;;
 	*replace*) cat >secret ;;
 	*'secret tls'*) mkdir tls-secret ;;
 	*'snapshot save'*) echo backup ;;
@@ -52,6 +54,11 @@ func TestRepeatedStepsLoseNothing(t *testing.T) {
 		"adding a key":             {operate, "key new", `echo old >secret; FAIL=get step; step; step; grep -x old secret && grep rlk1: secret`},
 		"removing the old key":     {operate, "tail -n 1", `printf 'old\nnew\n' >raftlock.key; FAIL=replace step; step; step; test "$(cat secret)" = new`},
 		"the previous backup":      {operate, "snapshot save", `step; FAIL=save step; grep backup locks.snap`},
+		"a backup is private":      {operate, "snapshot save", `umask 022; step; test "$(stat -c %a locks.snap)" = 600`},
+		"a key that pods still use": {"kubernetes-tenants.md", "delete secret",
+			`FAIL=status step; test ! -e deleted && test ! -e helm.log && step && test -e deleted && test -e helm.log`},
+		"the copy of the key": {"kubernetes-sidecar.md", "base64 -d",
+			`echo old >secret; FAIL=get step; test ! -e copy && step && cmp secret copy`},
 		"a voter that still votes": {operate, "admin drain", `FAIL=drain step; test ! -e helm.log && step && test -e helm.log`},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -200,7 +200,7 @@ func status(err error) int {
 type exchange struct{ command, output string }
 
 // exchanges splits a console block. A command is a line that begins with "$ ", with the lines
-// that a backslash joins to it.
+// that a backslash or && joins to it.
 func exchanges(console string) (all []exchange) {
 	for _, part := range strings.Split("\n"+console, "\n$ ")[1:] {
 		e := exchange{output: part}
@@ -208,7 +208,7 @@ func exchanges(console string) (all []exchange) {
 			var line string
 			line, e.output, _ = strings.Cut(e.output, "\n")
 			e.command += line + "\n"
-			joined = strings.HasSuffix(line, `\`)
+			joined = strings.HasSuffix(line, `\`) || strings.HasSuffix(line, "&&")
 		}
 		all = append(all, e)
 	}

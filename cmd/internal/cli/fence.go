@@ -31,7 +31,7 @@ func newFence() *cobra.Command {
 		Long: `Prints SQL for postgres, mysql or mariadb, or a Lua script for redis or valkey. It connects to
 nothing: give the output to the store's client or to your migration tool. Installing it again is
 harmless. docs/fencing.md says how to call it.`,
-		Example: `  raftlock fence postgres | psql
+		Example: `  raftlock fence postgres | psql --set ON_ERROR_STOP=1
   raftlock fence mysql | mysql shop
   raftlock fence redis > fence.lua`,
 		ValidArgs: stores,

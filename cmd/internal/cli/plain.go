@@ -208,8 +208,8 @@ func newRenew(g *global) *cobra.Command {
 on it; to shorten it, release and acquire again. Safe to repeat.
 
 Exit status 76: OWNER does not hold the lock, or not with this token. Stop the work.`,
-		Example: `  raftlock renew deploy --owner "deploy-$BUILD" --token "$token" || stop_work
-  raftlock renew deploy --owner "deploy-$BUILD" --ttl 5m`,
+		Example: `  raftlock renew deploy --owner "deploy-$BUILD" --token "$token" || exit
+  raftlock renew deploy --owner "deploy-$BUILD" --ttl 5m || exit`,
 		Args:              oneLock,
 		ValidArgsFunction: g.lockNames,
 		RunE: func(cmd *cobra.Command, args []string) error {
