@@ -22,7 +22,7 @@ import (
 // the cause has gone.
 //
 // The question whether a vote counts keeps its limit of one election timeout (election.go). A voter that needs
-// longer could not keep a leader's lease either, and would miss the search for a longer log (checklog.go).
+// longer could not keep a leader's lease either, and would miss the search for a newer log (checklog.go).
 
 const (
 	// ballotTimeouts is for how many election timeouts a ballot is prolonged at most.
@@ -211,7 +211,7 @@ const (
 	// diskDelayMax is the slowest disk with which a ballot can be won in its time.
 	diskDelayMax = 2500 * time.Millisecond
 	// diskHangsFrom is the delay from which a disk counts as hung. It is above diskDelayMax, so that one slow
-	// write does not end the wait for a longer log.
+	// write does not end the wait for a newer log.
 	diskHangsFrom = 2 * diskDelayMax
 )
 

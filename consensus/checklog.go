@@ -87,7 +87,7 @@ func (d *slowDisks) forget() {
 	clear(d.seen)
 }
 
-// mayWin records a voter's disk delay, and reports whether a longer log of that voter is worth waiting for. It is
+// mayWin records a voter's disk delay, and reports whether a newer log of that voter is worth waiting for. It is
 // not once its disk has been too slow for patience. That is as long as the wait would be if this voter were fast, so
 // a stalled write never makes the wait shorter than that.
 func (n *Node) mayWin(id ServerID, delay, patience time.Duration) bool {

@@ -1,6 +1,8 @@
 package consensus
 
 import (
+	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"time"
@@ -50,8 +52,11 @@ type Config struct {
 
 	// Wall is the wall clock. It timestamps entries, for display only. After a possible disk
 	// restore, it also provides a lower limit for fencing tokens (Node.jumpTokens) and an unused
-	// Raft term (Node.unusedTerm).
+	// Raft term (Node.leap).
 	Wall func() time.Time
+	// Random returns a random number below n, which varies jumps of the tokens and leaps of the term. It must not
+	// repeat itself after a restore; the default uses crypto/rand. Calls may be concurrent.
+	Random func(n uint64) uint64
 
 	// DiskDelay returns how long a sync takes on the disk of the stores, even if nothing is being stored. It
 	// returns 0 if that is not known, and must not block.
@@ -104,11 +109,19 @@ type Metrics interface {
 func DefaultConfig() Config {
 	return Config{
 		Config:         hraft.DefaultConfig(),
+		Random:         secureRandom,
 		QueueMax:       4096,
 		QueueBytesMax:  64 << 20,
 		ApplyTimeout:   5 * time.Second,
 		ConfirmTimeout: time.Second,
 	}
+}
+
+// secureRandom asks the kernel. A generator in this process would repeat itself if a VM is restored with its memory.
+func secureRandom(n uint64) uint64 {
+	var b [8]byte
+	_, _ = rand.Read(b[:]) // it never fails
+	return binary.LittleEndian.Uint64(b[:]) % n
 }
 
 // Validate returns one error that lists everything that is wrong with the configuration.
@@ -135,6 +148,7 @@ func (c Config) Validate() error {
 	need(c.LeaderApplied != nil, "Config.LeaderApplied is required")
 	need(c.Outgrown != nil, "Config.Outgrown is required")
 	need(c.Wall != nil, "Config.Wall (the wall clock) is required")
+	need(c.Random != nil, "Config.Random is required")
 	need(c.Log != nil, "log is missing")
 	need(c.Fatal != nil, "Config.Fatal is required")
 	need(c.SnapshotBytes > 0, "SnapshotBytes must be positive, got %d", c.SnapshotBytes)

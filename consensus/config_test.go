@@ -52,3 +52,11 @@ func TestValidate(t *testing.T) {
 		})
 	}
 }
+
+// Two starts from one backup must not draw the same numbers.
+func TestDefaultRandomDoesNotRepeat(t *testing.T) {
+	const n = 1 << 62
+	if a, b := DefaultConfig().Random(n), DefaultConfig().Random(n); a == b || max(a, b) >= n {
+		t.Errorf("it draws %d and %d", a, b)
+	}
+}

@@ -95,7 +95,7 @@ const (
 	// What the voter answers when it is asked whether its vote counts.
 	saysNothing   = "it does not say whether that counts"
 	saysVerified  = "its log is verified"
-	saysBestKnown = "it is restored, and finds no longer log"
+	saysBestKnown = "it is restored, and finds no newer log"
 	saysSuspect   = "it is restored, and waits for a longer log"
 	electing      = "it is in another election"
 	notElecting   = "it is in no other election"
@@ -116,7 +116,10 @@ const (
 
 	// The election.
 	ordinaryTerm = "the term is the next one"
-	freshTerm    = "the term was never used"
+	freshTerm    = "the term is the clock's"
+	aheadTerm    = "the term is ahead of the clock"
+	drawnTerm    = "the term follows this server's random leap"
+	drawnLongAgo = "the term follows this server's random leap, which is no longer recent"
 	afterPreVote = "a pre-vote came first"
 	handedOver   = "the leader has handed over"
 	startedEarly = "the leader has died"
@@ -134,7 +137,7 @@ var (
 	ownLog    = []string{ownVerified, ownRestored}
 	findings  = []string{noLongerLog, longerLog, longerPromoted, longerAtStandby, fewAnswer}
 	waits     = []string{waitBegins, waitIsOver}
-	termKinds = []string{ordinaryTerm, freshTerm}
+	termKinds = []string{ordinaryTerm, freshTerm, aheadTerm, drawnTerm, drawnLongAgo}
 )
 
 func TestWhenAPreVoteCounts(t *testing.T) {
@@ -193,6 +196,7 @@ func TestWhenAPreVoteLeadsToAnUnusedTerm(t *testing.T) {
 		{situation{saysSuspect}, ignored},
 		{situation{firstIgnored}, itCounts},
 		{situation{freshTerm}, itCounts},
+		{situation{drawnTerm}, itCounts},
 		{situation{ownVerified, firstVerified, saysVerified}, itCounts},
 		{situation{ownRestored}, startsOver},
 		{situation{firstRestored}, startsOver},
@@ -210,6 +214,44 @@ func TestWhenAPreVoteLeadsToAnUnusedTerm(t *testing.T) {
 	})
 }
 
+// A voter has answered with a later term, which may be a rival's leap. A restored candidate then wins a pre-vote.
+func TestWhenACandidateLeavesTheElectionToARival(t *testing.T) {
+	const justNow, aWhileAgo = "it has just learnt of the later term", "the rival has had its time"
+	table := []row{
+		{situation{ordinaryTerm}, startsOver}, // the rival can use that term too
+		{situation{drawnTerm}, itCounts},
+		{situation{justNow}, ignored},
+		{situation{aWhileAgo}, startsOver},
+	}
+	all := situations([]string{refusesTerm}, []string{saysVerified}, []string{ownRestored},
+		[]string{ordinaryTerm, aheadTerm, drawnTerm}, []string{justNow, aWhileAgo})
+	checkTable(t, table, all, func(x *scene) string {
+		x.preVote("s3", x.preVoteRequest())
+		x.situation[0] = grants
+		if x.has(aWhileAgo) {
+			time.Sleep(rivalTimeouts * x.node.cfg.ElectionTimeout)
+		}
+		q := x.preVoteRequest()
+		x.preVote("s2", q)
+		return x.preVote("s1", q)
+	})
+}
+
+// Raft adopts the term of whichever answer it reads first, so all answers to one ballot must name the same leap.
+func TestABallotLeapsOnce(t *testing.T) {
+	all := []situation{{grants, saysVerified, ownRestored, aheadTerm}}
+	checkTable(t, []row{{nil, itCounts}}, all, func(x *scene) string {
+		q, a := x.preVoteRequest(), new(raft.RequestPreVoteResponse)
+		x.preVote("s1", q)
+		x.expect("there is an error", transport{x, x.node}.RequestPreVote("s2", "s2:1", q, a) != nil, false)
+		x.preVote("s3", q)
+		q = x.preVoteRequest()
+		q.Term = a.Term + 1
+		x.preVote("s2", q)
+		return x.preVote("s1", q)
+	})
+}
+
 func TestWhenAVoteCounts(t *testing.T) {
 	table := []row{
 		{situation{requestLost}, ignored},
@@ -219,11 +261,12 @@ func TestWhenAVoteCounts(t *testing.T) {
 		{situation{saysSuspect}, ignored},
 		{situation{saysVerified, ownVerified}, itCounts},
 		{situation{saysVerified, ownRestored}, tokensJump},
-		// That leaves a restored voter that finds no longer log.
+		// That leaves a restored voter that finds no newer log.
 		{situation{startedEarly}, ignored},
 		{situation{handedOver}, tokensJump},
-		{situation{afterPreVote, ordinaryTerm}, ignored},
 		{situation{afterPreVote, freshTerm}, tokensJump},
+		{situation{afterPreVote, drawnTerm}, tokensJump},
+		{situation{afterPreVote}, ignored},
 	}
 	replies, starts := []string{requestLost, grants, refusesTerm, refusesStale}, []string{afterPreVote, handedOver, startedEarly}
 	all := situations(replies, voterSays, voterBusy, ownLog, starts, termKinds, []string{noLongerLog, longerLog})
@@ -324,6 +367,12 @@ func newScene(t *testing.T, s situation, r *hraft.Raft) *scene {
 	if s.has(startedEarly) {
 		x.node.leaderDied.Store(candidateEnd.Term)
 	}
+	if l := &x.node.leaps; s.has(drawnTerm, drawnLongAgo) {
+		l.to, l.at = x.term()-1, x.began
+		if s.has(drawnLongAgo) {
+			l.at = l.at.Add(-unverifiedTimeouts*cfg.ElectionTimeout - 1)
+		}
+	}
 	if s.has(waitIsOver) {
 		for _, wait := range []*reasonToWait{&x.node.verification.longerLog, &x.node.verification.fewVoters} {
 			wait.since, wait.last = x.began.Add(-unverifiedTimeouts*cfg.ElectionTimeout), x.began.Add(-time.Millisecond)
@@ -348,8 +397,11 @@ func (x *scene) expectWaits(judged bool) {
 }
 
 func (x *scene) term() uint64 {
-	if x.has(freshTerm) {
+	switch {
+	case x.has(freshTerm):
 		return uint64(x.began.UnixMilli())
+	case x.has(aheadTerm, drawnTerm, drawnLongAgo):
+		return uint64(x.began.Add(time.Hour).UnixMilli())
 	}
 	return candidateEnd.Term + 1
 }
@@ -378,7 +430,7 @@ func (x *scene) preVote(id ServerID, q *raft.RequestPreVoteRequest) string {
 		return itCounts
 	case a.Granted:
 		return fmt.Sprint("it is granted in term ", a.Term)
-	case a.Term == uint64(time.Now().UnixMilli()) && a.Term != q.Term:
+	case x.has(ordinaryTerm) && a.Term == uint64(time.Now().UnixMilli()), !x.has(ordinaryTerm) && a.Term >= q.Term+leapMin:
 		return startsOver
 	}
 	return ignored

@@ -12,25 +12,39 @@ import (
 
 // tokensAhead limits how far jumpTokens may advance the fencing token counter beyond its
 // clock-based value. Without it, a cluster that restarts every few seconds would exhaust the tokens
-// within a day. It allows 2048 jumps, and one more every six days.
+// within a day. It allows about 2000 jumps, and one more every six days.
 const tokensAhead = 1 << 51
 
-// jumpTokens advances the fencing token counter by a large step, so that no token repeats even if a
-// disk restore has lost grants. It runs right after a new leader's Establish, if the leader or a
+// jumpSpread is the number of seconds among which a jump chooses. Each is worth 2^21 tokens, so the choice adds
+// less than 2^36. More would use up the margin of a recovery (fsm.View.Reborn).
+const jumpSpread = 1 << 15
+
+// jumpSeconds returns the time to put into a JumpTokens. The state machine jumps to that time's token, but at least
+// by command.TokenJump. A restored disk that has forgotten a jump would repeat it exactly, so the time lies a random
+// amount beyond both. Two jumps from the same counter then meet once in jumpSpread times, or more often if
+// millions of grants follow them.
+func (n *Node) jumpSeconds(token, now uint64) uint64 {
+	least := (token+command.TokenJump)>>21 + 1
+	return max(now, least) + n.cfg.Random(jumpSpread)
+}
+
+// jumpTokens advances the fencing token counter by a large step, away from the tokens of grants that a
+// disk restore may have lost. It runs right after a new leader's Establish, if the leader or a
 // server that voted for it had an unverified log. That includes a restarted single voter.
 func (n *Node) jumpTokens(l *Leadership) error {
 	if n.verification.unverifiedTerm.Load() != l.term && n.LogVerified() {
 		return nil
 	}
 	now := n.cfg.Wall()
-	seconds := uint64(max(now.Unix(), 0))
+	clock := uint64(max(now.Unix(), 0))
 	var token uint64
 	n.machine.inspect(func(s *fsm.State) { token = s.Token() })
+	seconds := n.jumpSeconds(token, clock)
 	var reason string // if the jump is refused: the state machine knows no clock, and would blame the counter's limit
 	switch {
-	case seconds<<21 > token+command.TokenJump:
+	case clock<<21 > token+command.TokenJump:
 		reason = "this host's clock is too far in the future: correct it"
-	case token > seconds<<21+tokensAhead:
+	case token > clock<<21+tokensAhead:
 		reason = "the counter is too far ahead of this host's clock: correct the clock if it is wrong. " +
 			"Otherwise the voters have restarted very often, or a recovery or restore has raised the tokens very far"
 		// With this invalid time, the state machine leaves the counter alone, but still restarts the
@@ -46,7 +60,8 @@ func (n *Node) jumpTokens(l *Leadership) error {
 			"reason", cmp.Or(reason, r.GetDetail()), "clock", now.UTC().Format(time.RFC3339), key.Token, token)
 		return nil
 	}
-	n.log.Info("advanced the fencing token counter after a restart of most voters, so that no token repeats even if a disk was restored from a backup", key.Term, l.term)
+	n.log.Info("advanced the fencing token counter after a restart of most voters, in case a disk was restored from a backup",
+		key.Term, l.term)
 	n.verification.verified.Store(true)
 	return nil
 }

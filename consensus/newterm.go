@@ -3,26 +3,86 @@ package consensus
 import (
 	"errors"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/raftlock/raftlock/consensus/hraft"
 )
 
-// unusedTerm returns a Raft term that was never used before, for an election that depends on a
-// server with an unverified log. After a disk restore, the next term may already have had a leader,
-// now unreachable. Two leaders in one term would make the replicas diverge forever, because Raft
-// compares entries by term and index only.
+// This file finds a Raft term that was never used, for an election that depends on an unverified log. After a disk
+// restore, the next term may already have had a leader, now unreachable. Two leaders in one term would make the
+// replicas diverge forever, because Raft compares entries by term and index only.
 //
-// The new term is the Unix time in milliseconds, which is far above any term reached by counting
-// elections. A term that is already close to that value, or above it, is returned unchanged.
-func (n *Node) unusedTerm(term uint64) uint64 {
+// So the term leaps to the Unix time in milliseconds, which is far above any term reached by counting elections.
+// A term can be ahead of the clock already, because some clock was wrong. It then leaps by a random amount, since
+// a fixed one would repeat a leap that was forgotten.
+
+const (
+	// A random leap is at least leapMin, to pass the ordinary elections that were forgotten, and adds less than
+	// leapSpread to that. The clock makes up for one leap in 19 minutes at most.
+	leapMin    = 1 << 16
+	leapSpread = 1 << 20
+	// rivalTimeouts is for how many election timeouts a candidate leaves the election to a rival that has leapt.
+	// That covers the rival's timer, which takes up to two, and its pre-vote.
+	rivalTimeouts = 4
+)
+
+// leaps is what a candidate remembers of random leaps. Nobody else can tell such a term from one that was used long
+// ago, so only the candidate that drew it may use it.
+type leaps struct {
+	mu       sync.Mutex // guards the rest
+	from, to uint64     // this server's last random leap
+	at       time.Time
+	// overtaken is when a voter last answered with a later term, which may be a rival's leap.
+	overtaken time.Time
+}
+
+// isUnused reports whether an election's term comes from a recent leap: anybody's to the clock, or this server's
+// own random one.
+func (n *Node) isUnused(term uint64) bool {
+	recent := unverifiedTimeouts * n.cfg.ElectionTimeout
 	now := n.cfg.Wall()
-	since := now.Add(-unverifiedTimeouts * n.cfg.ElectionTimeout)
-	if term >= uint64(max(since.UnixMilli(), 0)) {
+	behind := term < termAt(now.Add(-recent))
+	ahead := term > termAt(now)
+	if !behind && !ahead {
+		return true
+	}
+	l := &n.leaps
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	own := term == l.to+1
+	return own && time.Since(l.at) <= recent
+}
+
+func termAt(t time.Time) uint64 { return uint64(max(t.UnixMilli(), 0)) }
+
+// leap returns the term that follows term in a leap. It returns term itself if a rival goes first: otherwise each
+// could outbid the other's leap again and again.
+func (n *Node) leap(term uint64) uint64 {
+	if now := termAt(n.cfg.Wall()); term < now {
+		return now
+	}
+	l := &n.leaps
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if time.Since(l.overtaken) < rivalTimeouts*n.cfg.ElectionTimeout {
 		return term
 	}
-	return uint64(now.UnixMilli())
+	// Several pre-votes of a ballot may ask, and raft takes any of the answers. So each term has one leap.
+	if term > l.from {
+		l.from, l.to = term, term+leapMin+n.cfg.Random(leapSpread)
+	}
+	l.at = time.Now()
+	return l.to
+}
+
+// overtake notes that a voter has answered a pre-vote with a later term.
+func (l *leaps) overtake() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.overtaken = time.Now()
 }
 
 // ErrOutgrown means that the disk was restored from before the cluster grew: it lists this server
@@ -62,5 +122,5 @@ func (n *Node) renewTermOfOnlyVoter() error {
 	} else if n.cfg.Outgrown(others, LogEnd{Term: end.Term, Index: end.Index}) {
 		return ErrOutgrown
 	}
-	return n.cfg.Stable.SetUint64([]byte(hraft.StoredTerm), n.unusedTerm(term))
+	return n.cfg.Stable.SetUint64([]byte(hraft.StoredTerm), n.leap(term))
 }

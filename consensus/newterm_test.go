@@ -1,10 +1,17 @@
 package consensus
 
 import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlock/raftlock/consensus/hraft"
+	"github.com/raftlock/raftlock/consensus/hraft/rafttest"
 )
 
 // A restored voter has forgotten an election, and the server that won it is gone. The
@@ -94,4 +101,166 @@ func TestRestoredOnlyVoterLeadsInAnotherTerm(t *testing.T) {
 			t.Error("replicas differ")
 		}
 	})
+}
+
+// restart stops all members, and starts them with these disks after the pause. It returns the next leadership.
+func (c *cluster) restart(pause time.Duration, disks map[*member]*rafttest.Disk) *Leadership {
+	for _, m := range c.members {
+		c.stop(m)
+	}
+	time.Sleep(pause)
+	for _, m := range c.members {
+		c.restore(m, cmp.Or(disks[m], m.disk))
+	}
+	_, l := c.leader()
+	return l
+}
+
+// images copies the disks of all members.
+func (c *cluster) images(t *testing.T) map[*member]*rafttest.Disk {
+	disks := make(map[*member]*rafttest.Disk)
+	for _, m := range c.members {
+		disks[m] = m.image(t)
+	}
+	return disks
+}
+
+// wallClock is a wall clock that a test can set.
+type wallClock struct{ ahead atomic.Int64 }
+
+func (w *wallClock) set(ahead time.Duration) { w.ahead.Store(int64(ahead)) }
+
+func (w *wallClock) now() time.Time { return time.Now().Add(time.Duration(w.ahead.Load())) }
+
+// newClusterWith returns a cluster with a leader. Its members share the clock, and never draw a random number twice.
+func newClusterWith(t *testing.T, voters int, clock *wallClock) *cluster {
+	var draws atomic.Uint64
+	c := newCluster(t, voters, 0, func(cfg *Config) {
+		cfg.Observe, cfg.Wall = nil, clock.now
+		cfg.Random = func(n uint64) uint64 { return draws.Add(1) * 12345 % n }
+	})
+	c.leader()
+	return c
+}
+
+// With right clocks, the term after a restart is the time, however soon that restart follows the last one.
+func TestTermLeapsToTheClock(t *testing.T) {
+	for _, voters := range []int{1, 3} {
+		bubble(t, func(t *testing.T) {
+			c := newClusterWith(t, voters, new(wallClock))
+			defer c.close()
+			for _, pause := range []time.Duration{0, 0, time.Minute} {
+				term := c.restart(pause, nil).Term()
+				if age := time.Since(time.UnixMilli(int64(term))); age < -time.Millisecond || age > 10*time.Second {
+					t.Errorf("%d voters: term %d is %v old", voters, term, age)
+				}
+			}
+		})
+	}
+}
+
+// The clocks were ahead at a restart, and were corrected. A restored voter then forgets an ordinary election.
+func TestTermAheadOfTheClockIsNotUnused(t *testing.T) {
+	for _, ahead := range []time.Duration{time.Minute, time.Hour, 365 * 24 * time.Hour} {
+		bubble(t, func(t *testing.T) {
+			var clock wallClock
+			c := newClusterWith(t, 3, &clock)
+			defer c.close()
+			clock.set(ahead)
+			c.restart(0, nil)
+			clock.set(0)
+			time.Sleep(2 * time.Second)
+			first, _ := c.leader()
+			winner, voter := c.followers(first)[0], c.followers(first)[1]
+			old := voter.image(t)
+			c.net.Cut(first.addr, c.addrs(first)...)
+			_, forgotten := c.leader(first)
+			c.stop(winner)
+			c.stop(voter)
+			c.net.Heal()
+			c.restore(voter, old)
+			if _, l := c.leader(winner); l.Term() <= forgotten.Term() {
+				t.Errorf("%v ahead: term %d follows the forgotten term %d", ahead, l.Term(), forgotten.Term())
+			}
+		})
+	}
+}
+
+// The same backups are restored again and again, so each leap is forgotten.
+func TestForgottenLeapIsNotRepeated(t *testing.T) {
+	for _, voters := range []int{1, 3} {
+		for _, ahead := range []time.Duration{0, time.Hour} {
+			if voters > 1 && ahead == 0 {
+				continue // they can share a leap to the clock for ten election timeouts
+			}
+			bubble(t, func(t *testing.T) {
+				var clock wallClock
+				c := newClusterWith(t, voters, &clock)
+				defer c.close()
+				clock.set(ahead)
+				c.restart(0, nil)
+				clock.set(0)
+				backups := []map[*member]*rafttest.Disk{c.images(t), c.images(t), c.images(t), c.images(t)}
+				var terms []uint64
+				for _, disks := range backups {
+					term := c.restart(0, disks).Term()
+					if slices.Contains(terms, term) {
+						t.Errorf("%d voters, %v ahead: term %d again, after %d", voters, ahead, term, terms)
+					}
+					terms = append(terms, term)
+				}
+			})
+		}
+	}
+}
+
+// All voters restart at once, so all are candidates, and none can use another's random leap. They need about as
+// long as with right clocks: on these slow disks, that is up to 10 s.
+func TestRivalsWithWrongClocksElectALeader(t *testing.T) {
+	for name, wall := range map[string]func(i int, term uint64) time.Time{
+		"all were corrected": func(int, uint64) time.Time { return time.Now() },
+		"an hour apart":      func(i int, _ uint64) time.Time { return time.Now().Add(time.Duration(i%3) * time.Hour) },
+		// Up to 0.12.0, every term ahead of the clock counts as unused, as if the clock had just passed it.
+		"some run 0.12.0": func(i int, term uint64) time.Time {
+			return time.UnixMilli(max(time.Now().UnixMilli(), int64(i%2)*int64(term+2)))
+		},
+	} {
+		for _, voters := range []int{3, 5} {
+			t.Run(fmt.Sprintf("%s, %d voters", name, voters), func(t *testing.T) {
+				bubble(t, func(t *testing.T) {
+					c := patientCluster(t, voters)
+					defer c.closePatient()
+					c.leader()
+					patient := c.tune
+					c.tune = func(cfg *Config) {
+						patient(cfg)
+						cfg.Wall = func() time.Time { return time.Now().Add(time.Hour) }
+					}
+					before := c.restart(0, nil).Term()
+					c.tune = func(cfg *Config) {
+						patient(cfg)
+						i := slices.IndexFunc(c.members, func(m *member) bool { return m.id == cfg.ServerID })
+						disk := c.members[i].disk
+						cfg.Wall = func() time.Time {
+							term, _ := disk.InmemStore.GetUint64([]byte(hraft.StoredTerm))
+							return wall(i, term)
+						}
+					}
+					c.restart(time.Minute, nil)
+					for _, m := range c.members {
+						c.stop(m)
+					}
+					time.Sleep(time.Minute)
+					for _, m := range c.members {
+						c.open(m)
+						m.setWriteTime(800 * time.Millisecond)
+					}
+					began := time.Now()
+					if _, l := c.leader(); l.Term() <= before || time.Since(began) > 20*time.Second {
+						t.Errorf("term %d follows term %d after %v", l.Term(), before, time.Since(began))
+					}
+				})
+			})
+		}
+	}
 }

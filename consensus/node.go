@@ -40,6 +40,7 @@ type Node struct {
 	peers        peers
 	ballots      ballots
 	verification verification
+	leaps        leaps
 	staleVoters  staleVoters
 	// leaderDied is the last term in which this node started an early election to replace a dead or
 	// silent leader.

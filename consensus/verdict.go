@@ -10,17 +10,17 @@ type verdict string
 
 const (
 	countsVerified   verdict = "the log is verified"
-	countsUnverified verdict = "a log is unverified, but there is no longer one to wait for"
+	countsUnverified verdict = "a log is unverified, and no newer log was found, or the wait for one is over"
 
 	notRequested    verdict = "the candidate has just stepped down, or is closing"
 	noReply         verdict = "the request has failed"
 	voterRefuses    verdict = "the voter has refused"
 	voterUnknown    verdict = "the voter has not said whether its log is verified"
 	voterElecting   verdict = "the voter is in another election"
-	voterWaits      verdict = "the unverified voter waits for a longer log, or for a majority"
-	searchWaits     verdict = "for the unverified voter, the candidate waits for a longer log, or for a majority"
+	voterWaits      verdict = "the unverified voter waits for a newer log, or for a majority"
+	searchWaits     verdict = "for the unverified voter, the candidate waits for a newer log, or for a majority"
 	ownLogUnknown   verdict = "the candidate is starting"
-	candidateWaits  verdict = "the unverified candidate waits for a longer log, or for a majority"
+	candidateWaits  verdict = "the unverified candidate waits for a newer log, or for a majority"
 	needsUnusedTerm verdict = "a majority with an unverified log needs a term that was never used"
 	needsVerified   verdict = "the term may have been used, so only verified votes count"
 )
@@ -66,14 +66,14 @@ type preVoteFacts struct {
 	// voter and electing are the voter's answer to the question whether its vote counts.
 	voter    LogStatus
 	electing bool
-	// search is the candidate's own search for a longer log, on behalf of an unverified voter. That voter may not
+	// search is the candidate's own search for a newer log, on behalf of an unverified voter. That voter may not
 	// know how far away the new members are, and up to 0.6.0 it does not ask them at all.
 	search searchResult
 	// own is the status of the candidate's log.
 	own LogStatus
 }
 
-// searchResult is the result of a candidate's search for a longer log.
+// searchResult is the result of a candidate's search for a newer log.
 type searchResult int
 
 const (

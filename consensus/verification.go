@@ -13,13 +13,14 @@ import (
 // After each start, a voter's log is therefore "unverified" until it has caught up with a leader.
 // Until then, its vote counts only if no reachable voter has a newer log than the candidate
 // (checklog.go). Candidates check this for each vote (verdict.go). A leader elected with such a
-// vote uses a never-used term (newterm.go), and advances the fencing token counter past any lost
+// vote uses a never-used term (newterm.go), and moves the fencing token counter away from any lost
 // grants (jumptokens.go). A server also never truncates entries that it has applied
 // (lostentries.go).
 //
 // One risk remains. Two hosts can hold the same lock if committed entries were lost from
 // restored disks, and the only other servers that have them cannot be reached, are too slow to win, or
-// are unknown to the restored voters and the candidate. Even then the two hosts have different tokens.
+// are unknown to the restored voters and the candidate. Their tokens then very likely differ.
+// README.md lists the exceptions.
 
 // LogStatus says whether a voter has verified its log, and so whether its vote counts.
 type LogStatus int
