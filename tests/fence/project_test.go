@@ -19,12 +19,17 @@ const (
 	recipes   = "fencing-recipes.md"
 )
 
-// blocks returns the code between a heading of a page and the next heading. There must be n blocks.
-func blocks(t *testing.T, page, heading string, n int) []string {
+func readPage(t *testing.T, page string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, "docs", page))
 	must(t, err)
-	_, section, _ := strings.Cut(string(text), "## "+heading+"\n")
+	return string(text)
+}
+
+// blocks returns the code between a heading of a page and the next heading. There must be n blocks.
+func blocks(t *testing.T, page, heading string, n int) []string {
+	t.Helper()
+	_, section, _ := strings.Cut(readPage(t, page), "## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n##")
 	var found []string
 	for _, b := range markdown.Blocks(section) {

@@ -28,9 +28,26 @@
 DO $install$
 DECLARE
   callers_path text := current_setting('search_path');
+  fence_schema regnamespace;
+  moved text;
 BEGIN
   PERFORM pg_advisory_xact_lock(hashtextextended('install raftlock_fence', 0));
   IF to_regclass('raftlock_tokens') IS NULL THEN
+    -- A fence without its table has had tokens, and a new table would accept every former holder.
+    SELECT pronamespace INTO fence_schema FROM pg_proc WHERE proname = 'raftlock_fence' AND pg_function_is_visible(oid);
+    IF fence_schema IS NOT NULL THEN
+      -- A table beside a function of its own belongs to another fence, such as a tenant's.
+      SELECT string_agg(oid::regclass::text, ' or ' ORDER BY oid) INTO moved FROM pg_class
+        WHERE relname = 'raftlock_tokens' AND relkind IN ('r', 'p') AND relpersistence <> 't'
+          AND relnamespace NOT IN (SELECT pronamespace FROM pg_proc WHERE proname = 'raftlock_fence');
+      IF moved IS NOT NULL THEN
+        RAISE SQLSTATE '55000' USING MESSAGE = concat('the table of ', fence_schema, '.raftlock_fence seems to have moved to ',
+          moved, ', and a new one would accept stale tokens: move it back with ALTER TABLE ... SET SCHEMA ', fence_schema,
+          '. If that table is not the fence''s, run DROP FUNCTION ', fence_schema, '.raftlock_fence, and install again');
+      END IF;
+      RAISE WARNING USING MESSAGE = concat('the table raftlock_tokens of ', fence_schema, '.raftlock_fence is gone. ',
+        'The new one is empty, and accepts stale tokens: make sure that no former holder can still write');
+    END IF;
     CREATE TABLE IF NOT EXISTS raftlock_tokens (resource TEXT PRIMARY KEY, token BIGINT NOT NULL);
   END IF;
   -- The functions go into the table's schema, and use that table whatever a caller's search_path is.

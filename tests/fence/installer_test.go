@@ -1,0 +1,81 @@
+package fence
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// ownSchema returns a client whose search_path is a new schema with a fence. It has seen the token 9 for "report".
+func ownSchema(t *testing.T, s store, schema string) client {
+	c := s.connect(t)
+	c.run("CREATE SCHEMA " + schema + "; SET search_path = " + schema + ";")
+	if said := c.run(source(t, postgres)); said != "" {
+		t.Errorf("the first installation in %s says: %s", schema, said)
+	}
+	c.run(s.alone("report", 9))
+	return c
+}
+
+// The installer refuses to replace a table that was moved, and warns if the table was dropped.
+func checkLostTable(t *testing.T, s store) {
+	const notInPrerequisiteState = "55000"
+	install := source(t, postgres)
+	c := ownSchema(t, s, `"Shop"`)
+	warns := func(when string) {
+		t.Helper()
+		if said := c.run(install); !strings.Contains(said, "WARNING") || !strings.Contains(said, "accepts stale tokens") {
+			t.Errorf("%s, the installer says: %q", when, said)
+		}
+		c.run(s.alone("report", 9))
+	}
+
+	c.run("CREATE SCHEMA private; ALTER TABLE raftlock_tokens SET SCHEMA private;")
+	_, err := c.do(install)
+	if code(err) != notInPrerequisiteState || !strings.Contains(err.Error(), "moved to private.raftlock_tokens") {
+		t.Fatalf("after a move, the installer says: %v", err)
+	}
+	c.expect("42P01", s.alone("report", 8)) // there is still no table
+	ownSchema(t, s, "new_tenant")
+	c.run("ALTER TABLE private.raftlock_tokens " + regexp.MustCompile(`SET SCHEMA [^.]+`).FindString(err.Error()) + ";")
+	if said := c.run(install); said != "" {
+		t.Errorf("with the table back, the installer says: %s", said)
+	}
+	c.expect(stale, s.alone("report", 8))
+
+	s.connect(t).run("CREATE TEMPORARY TABLE raftlock_tokens ();")
+	c.run("DROP TABLE raftlock_tokens;")
+	warns("beside other fences and a temporary table")
+
+	c.run("DROP TABLE raftlock_tokens; CREATE TABLE private.raftlock_tokens ();")
+	c.expect(notInPrerequisiteState, install)
+	c.run(regexp.MustCompile(`DROP FUNCTION [^,]+`).FindString(err.Error()) + ";" + install + s.alone("report", 1))
+	c.run("DROP SCHEMA private CASCADE;")
+}
+
+// Where default privileges give each new table to the web's roles, the guide's statement closes the table of tokens.
+func checkClosedTable(t *testing.T, s store) {
+	const denied = "42501"
+	revoke := regexp.MustCompile("REVOKE [^`]+").FindString(readPage(t, guide))
+	other := s.asAdmin().connect(t)
+	other.run(`CREATE ROLE anon; CREATE ROLE authenticated; CREATE ROLE writer;
+		ALTER DEFAULT PRIVILEGES FOR ROLE app GRANT ALL ON TABLES TO anon, authenticated;`)
+	owner := ownSchema(t, s, "web")
+	owner.run(`ALTER DEFAULT PRIVILEGES REVOKE ALL ON TABLES FROM anon, authenticated;
+		GRANT USAGE ON SCHEMA web TO PUBLIC; GRANT SELECT, INSERT, UPDATE ON raftlock_tokens TO writer;`)
+	other.run("SET search_path = web; SET ROLE anon; UPDATE raftlock_tokens SET token = token;")
+
+	owner.run(revoke + ";" + source(t, postgres))
+	for _, role := range []string{"anon", "authenticated"} {
+		other.run("SET ROLE " + role + ";")
+		for _, statement := range []string{
+			"TABLE raftlock_tokens;", "UPDATE raftlock_tokens SET token = 1;", "DELETE FROM raftlock_tokens;",
+			"TRUNCATE raftlock_tokens;", s.alone("report", 1<<53),
+		} {
+			other.expect(denied, statement)
+		}
+	}
+	other.run("SET ROLE writer;" + s.alone("report", 10))
+	owner.expect(stale, s.alone("report", 9))
+	owner.run(s.alone("report", 11))
+}
