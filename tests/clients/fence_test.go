@@ -37,6 +37,14 @@ func (r reader) withPostgres() reader {
 	return r
 }
 
+// The function refuses its caller's transaction, and does not first wait for the lock.
+func pythonPostgresMistakes(r reader, e example) {
+	lock, _ := r.hold("report")
+	r.write(e.file, strings.NewReplacer("autocommit=True", "", "    try:", "    db.execute('SELECT 1')\n    try:").Replace(e.source))
+	r.start(e).exits(1, "RuntimeError: commit before you call")
+	must(r.t, lock.Unlock(r.t.Context()))
+}
+
 func nodePostgresMistakes(r reader, e example) {
 	const insert, noFence = "await db.query('INSERT", `INSERT on "reports" has no fence`
 	fails := func(message string, edits ...string) {

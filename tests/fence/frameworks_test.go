@@ -35,6 +35,12 @@ func (p *project) copyApplication(name string) {
 	must(p.t, os.CopyFS(p.dir, os.DirFS(filepath.Join("testdata", name))))
 }
 
+// refusesAtOnce expects that a program fails with a message while somebody else holds its lock.
+func (p *project) refusesAtOnce(program, message string) {
+	p.t.Helper()
+	p.fails("raftlock run report -- timeout 60 "+program, message)
+}
+
 func followDjango(p *project) {
 	code := blocks(p.t, recipes, "Django", 2)
 	p.usePython()
@@ -49,6 +55,11 @@ func followDjango(p *project) {
 	p.write("report.py", code[1])
 	p.writesUntilStale(p.pg, run, "1", "RuntimeError: "+somebodyElse)
 	p.writesUntilStale(p.pg, "BINDING=server "+run, "2", "RuntimeError: "+somebodyElse)
+	const caller = `"$PYTHON" callers.py `
+	p.refusesAtOnce(caller+"view", "durable atomic block cannot be nested")
+	p.refusesAtOnce(caller+"no-autocommit", "needs autocommit")
+	p.succeeds(caller + "test-case")
+	p.writesUntilStale(p.pg, caller+"marked-views", "6", "RuntimeError: "+somebodyElse)
 	p.writeChanged("report.py", code[1], "transaction.atomic(), ", "")
 	p.fails(run, "protects nothing outside a transaction")
 	p.fails("BINDING=server "+run, noFence)
@@ -75,14 +86,13 @@ func followSQLAlchemy(p *project) {
 	p.writeChanged(revision, migration, `op.execute(Path(__file__).with_name("fence.sql")`, `for name in "table.sql", "procedure.sql": op.execute(Path(name)`)
 	p.installsInMySQL(`DATABASE_URL="mysql+pymysql://app@/shop?unix_socket=$MYSQL_SOCKET" ` + alembic + "upgrade head")
 
-	const run = `"$PYTHON" -c "import raftlock, report; report.add_lines(raftlock.Client(), ['one', 'two'])"`
+	const caller = `"$PYTHON" callers.py `
 	p.write("report.py", code[2])
-	p.writesUntilStale(p.pg, run, "2", "RuntimeError: "+somebodyElse)
-	p.writeChanged("report.py", code[2], `"after_begin"`, `"after_begin", once=True`)
-	p.fails(run, noFence)
-	if lines := p.pg.connect(p.t).run("SELECT count(*) FROM reports;"); lines != "3" {
-		p.t.Errorf("there are %s lines, but only the write after the commit should fail", lines)
-	}
+	p.refusesAtOnce(caller+"after-a-query", "RuntimeError: commit before")
+	p.refusesAtOnce(caller+"in-the-connections-transaction", "RuntimeError: commit before")
+	p.writesUntilStale(p.pg, caller+"after-a-commit", "2", "RuntimeError: "+somebodyElse)
+	p.writeChanged("report.py", code[2], "session.add(", "session.commit(); session.add(")
+	p.fails(caller+"after-a-commit", "closed transaction")
 }
 
 // The program is built with a copy of go.mod, so that the module needs no driver.
@@ -106,16 +116,23 @@ func followSpring(p *project) {
 	p.useJava(append(p.mariaDBDriver(), "target/dependency/*")...)
 	p.copyApplication("spring")
 	p.write("Reports.java", code[1])
-	const build = "javac -proc:none -Xlint:all,-path,-classfile -Werror *.java;"
+	const schedule = `@Scheduled(cron = "*/20 * * * * *", zone = "UTC")`
+	p.writeChanged("Jobs.java", blocks(p.t, "spring.md", "ShedLock", 2)[0], schedule, "@org.springframework.transaction.annotation.Transactional")
+	const build = "javac -proc:none -Xlint:all,-path,-classfile,-auxiliaryclass -Werror *.java;"
 	p.succeeds(`mvn --batch-mode -Dmaven.repo.local="$TREE/.bin/maven" dependency:copy-dependencies;` + build)
-	run := "java App 'jdbc:postgresql://" + relay(p.t, p.pg.Socket) + "/postgres?user=app'"
+	url := "'jdbc:postgresql://" + relay(p.t, p.pg.Socket) + "/postgres?user=app'"
+	run := "java App " + url
 	p.installs(code[0] + run + " fence-changelog.sql")
 	p.installsInMySQL("for part in table procedure; do cp $part.sql fence.sql\n" + code[0] + "mv fence-changelog.sql $part.sql; done\n" +
 		`java App "$JDBC_URL" table.sql procedure.sql`)
 
 	p.writesUntilStale(p.pg, run, "1", somebodyElse)
+	p.refusesAtOnce("java -DinTransaction=true App "+url, "commit before you call")
 	p.writeChanged("Reports.java", code[1], "transactions.executeWithoutResult(status -> write(lock.token(), line))", "write(lock.token(), line)")
 	p.fails(build+run, noFence)
+
+	// This comes last, because the lock then stays taken for its minimum time.
+	p.succeeds("java Report " + url + " | grep 'committed with token'")
 }
 
 // relay returns a loopback address for a Unix socket, which PostgreSQL's JDBC driver cannot use.

@@ -15,6 +15,9 @@ public final class App {
     if (args.length == 1) {
       try (Client client = new Client()) {
         var transactions = new TransactionTemplate(new JdbcTransactionManager(db));
+        if (Boolean.getBoolean("inTransaction")) {
+          transactions.getTransactionManager().getTransaction(transactions);
+        }
         new Reports(client, new JdbcTemplate(db), transactions).addLine("one");
       }
     }
