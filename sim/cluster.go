@@ -64,6 +64,8 @@ type ClusterConfig struct {
 	QueueMax int
 	// Old means that all agents begin with an older program. See Member.Upgrade.
 	Old bool
+	// Disasters means that restored disks may lose committed entries (disaster.go).
+	Disasters bool
 	// CheckEvery is the number of log entries after which the whole state is checked. 0
 	// and 1 mean after each entry. Tests with a large state use more, to save time.
 	CheckEvery uint64
@@ -89,6 +91,7 @@ type Cluster struct {
 	apps []*App
 
 	logLines atomic.Int64 // of all agents
+	luck     luck
 }
 
 // Member is the agent of one host, in all its incarnations.
@@ -236,7 +239,7 @@ func (m *Member) start() {
 	}
 	cfg := agent.Config{
 		Name: m.name, Address: h.Addr(), Incarnation: incarnation,
-		Clock: h.Clock(), Wall: time.Now, Rand: randReader{rng},
+		Clock: h.Clock(), Wall: h.Wall, Rand: randReader{rng},
 		Network: m.network(), Detours: !m.old.Load(), Gossip: seat, Store: data,
 		Open:      func() (*hraft.Stores, error) { return data.v.stores(half) },
 		Transport: func(server raft.ServerID) raft.Transport { return inc.transportVia(server, seat.Address) },
@@ -265,7 +268,13 @@ func (m *Member) start() {
 			cfg.Bootstrap.Initial = append(cfg.Bootstrap.Initial, v.Host.Name)
 		}
 	}
-	cfg.Consensus.Observe, cfg.Consensus.Confirmed = c.Checks.observer(h), c.Checks.confirmed(h)
+	observe, token := c.Checks.observer(h), new(atomic.Uint64)
+	cfg.Consensus.Observe = func(s *fsm.State, l *raft.Log, o fsm.Outcome) {
+		token.Store(s.Token())
+		observe(s, l, o)
+	}
+	cfg.Consensus.Random = c.luck.random(h, c.W.Rand(fmt.Sprintf("luck/%s/%d", h.Name, inc.number)), token.Load)
+	cfg.Consensus.Confirmed = c.Checks.confirmed(h)
 	cfg.Consensus.BeforeApply = m.delayApply(ctx)
 	if c.cfg.Consensus != nil {
 		c.cfg.Consensus(&cfg.Consensus)

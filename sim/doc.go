@@ -40,6 +40,7 @@
 //   - Nothing wrong happens, and once a majority has healed for good, it serves
 //     everybody, although the other hosts stay broken.
 //   - Tokens keep their promise even if clocks run outside of the bounds that leases need.
+//   - Tokens and terms are new even if restored disks lose entries.
 //
 // These tests run other schedules, as in "go test ./sim -run TestLife":
 //

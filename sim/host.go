@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftlock/raftlock/link"
@@ -41,7 +42,8 @@ type Host struct {
 	w     *World
 	index int
 	clock *Clock
-	local *rand.Rand // for the clock's offset, and for how much of what was sent survives a crash
+	wall  atomic.Int64 // how far the wall clock is ahead
+	local *rand.Rand   // for the clock's offset, and for how much of what was sent survives a crash
 
 	// Guarded by World.mu.
 	addr      string
@@ -173,6 +175,15 @@ func (h *Host) SetRate(rate float64) {
 	defer h.w.mu.Unlock()
 	h.clock.setRate(rate)
 	h.w.logLocked(fmt.Sprintf("%s: clock rate %v", h.Name, rate))
+}
+
+// Wall returns what the host's wall clock shows.
+func (h *Host) Wall() time.Time { return time.Now().Add(time.Duration(h.wall.Load())) }
+
+// StepWall sets the wall clock forwards or back. The lease clock does not notice.
+func (h *Host) StepWall(by time.Duration) {
+	h.wall.Add(int64(by))
+	h.w.Logf("%s: wall clock steps by %v", h.Name, by)
 }
 
 // Pause holds back, until Resume, all messages to and from the host and all its disk

@@ -31,6 +31,8 @@ const (
 	// replacement means the same as safety, but hosts are lost for good too. Others take
 	// their place, and in the end the cluster has all its voters again.
 	replacement mode = "replacement"
+	// disaster means that restored disks lose committed entries. Tokens and terms must still be new.
+	disaster mode = "disaster"
 )
 
 func modeOf(w *World) mode {

@@ -90,6 +90,8 @@ func ConfigOf(w *World) ClusterConfig {
 	switch {
 	case os.Getenv("RAFTLOCK_FAR") == "1":
 		cfg = FarConfig(w)
+	case w.Rand("kind").IntN(schedulesPerDisaster) == 0:
+		return DisasterConfig(w)
 	case modeOf(w) == replacement:
 		cfg = ReplacementConfig(w)
 	}
@@ -104,6 +106,9 @@ const schedulesPerTCP = 8
 
 // RunSchedule runs the seed's schedule on a new cluster, and checks everything.
 func RunSchedule(c *Cluster) *Schedule {
+	if c.cfg.Disasters {
+		return RunDisasters(c)
+	}
 	m := modeOf(c.W)
 	if m == replacement && c.cfg.Candidates > 0 {
 		return RunReplacement(c)
@@ -337,9 +342,12 @@ func (s *Schedule) await() {
 
 // Counts reports whether enough has happened in the schedule: an election under load, a
 // new link, a lock handed to a waiter, and a session that expired or was resumed. A far schedule
-// needs entries that overlapped instead.
+// needs entries that overlapped instead, and a disaster needs a log that forked.
 func (s *Schedule) Counts() bool {
 	k := s.c.Checks
+	if s.Mode == disaster {
+		return k.Count("forks") > 0
+	}
 	if s.far() {
 		return k.Count("overlapped") >= overlappedMin
 	}

@@ -20,7 +20,7 @@
 //
 //   - No schedule forges a resume, or repeats an open after one: fsm-resume-process,
 //     agent-repeat-restarts, session-attach-confirmed.
-//   - No schedule restores all voters or recovers a cluster: fsm-jump-attachments, verify-leap,
+//   - No schedule recovers a cluster, or has sessions while disks lose entries: fsm-jump-attachments,
 //     recover-.
 //   - No schedule has thousands of concurrent requests: agent-reader-blocks, agent-upkeep,
 //     session-upkeep, session-resume-room.

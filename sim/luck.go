@@ -1,0 +1,34 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"sync"
+
+	"github.com/raftlock/raftlock/fsm/command"
+)
+
+// luck keeps the rare chance out of a run that two jumps of the tokens meet, so that forkCheck need not excuse it.
+// Jumps that do not draw their amounts here still meet.
+type luck struct {
+	mu    sync.Mutex
+	taken map[uint64]bool // where jumps have ended, in seconds
+}
+
+// random returns the consensus.Config.Random of one incarnation. token returns its replica's token counter.
+func (l *luck) random(h *Host, rng *rand.Rand, token func() uint64) func(uint64) uint64 {
+	return func(n uint64) uint64 {
+		// This is where a jump would end without the draw. For a leap of the term it is meaningless, and harmless.
+		from := max(uint64(h.Wall().Unix()), (token()+command.TokenJump)>>21+1)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.taken == nil {
+			l.taken = make(map[uint64]bool)
+		}
+		r := rng.Uint64N(n)
+		for tries := 0; l.taken[from+r] && tries < 3; tries++ {
+			r = rng.Uint64N(n)
+		}
+		l.taken[from+r] = true
+		return r
+	}
+}
