@@ -80,9 +80,10 @@ func (y *years) apply(c *command.Command) *command.Result {
 	return y.state.Apply(y.state.Index()+1, 1, entry).Results[0]
 }
 
-// restart is a power cut: the next leader makes the tokens jump.
+// restart is a power cut: the next leader makes the tokens jump. It adds the most that it may, 2^36.
 func (y *years) restart() {
-	y.apply(&command.Command{Kind: &command.Command_JumpTokens{JumpTokens: &command.JumpTokens{UnixSeconds: y.clock()}}})
+	seconds := max(y.clock(), (y.state.Token()+command.TokenJump)>>21) + 1<<36>>21
+	y.apply(&command.Command{Kind: &command.Command_JumpTokens{JumpTokens: &command.JumpTokens{UnixSeconds: seconds}}})
 	y.restarts++
 }
 
