@@ -96,7 +96,9 @@ func (c *leakCheck) look(at time.Duration, o census) string {
 				return fmt.Sprintf("session %x lives %v after its process has exited", s.ID[:4], long)
 			}
 		}
-		if long := alone(c.listed, s.ID, o.gone[s.ID] == 0, at); long > strayMax && c.calm.settled(at) > long {
+		// Until the opener resumes, a restarted agent can only end a session, which needs all its processes gone.
+		mayList := o.gone[s.ID] == 0 || o.strays[s.ID] && o.gone[s.ID] < len(s.Processes)
+		if long := alone(c.listed, s.ID, mayList, at); long > strayMax && c.calm.settled(at) > long {
 			return fmt.Sprintf("session %x lists %d processes that are gone", s.ID[:4], o.gone[s.ID])
 		}
 		if s.Answers > answersKept && !overloads(c.beliefs.owners[s.ID]) {

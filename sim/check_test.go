@@ -243,6 +243,10 @@ func TestCheckers(t *testing.T) {
 			s.census(s.a)
 		}, "lives 1.001s after its process has exited"},
 
+		{"a resumed session lists a dead process", func(s *teller) { s.listsGone(1, false) }, "lists 1 processes that are gone"},
+		{"a stray outlives all its processes", func(s *teller) { s.listsGone(2, true) }, "lists 2 processes that are gone"},
+		{"a stray with a living process lists a dead one", func(s *teller) { s.listsGone(1, true) }, ""},
+
 		{"a token is used again", func(s *teller) {
 			s.hold("x", "ann", nil)
 			s.hold("y", "ann", func(o *fsm.Outcome) { o.Changes[0].Token = 1 })
@@ -590,6 +594,18 @@ func (s *teller) reads(lock string, token uint64) {
 }
 
 func (s *teller) census(h *Host) { s.w.checks.tell(censusOf(s.state, h, true)) }
+
+// listsGone shows a session of two processes for longer than it may list those that are gone.
+func (s *teller) listsGone(gone int, stray bool) {
+	time.Sleep(time.Minute)
+	for range 2 {
+		s.w.checks.tell(census{
+			host: s.a, leader: true, gone: map[fsm.ID]int{{}: gone}, strays: map[fsm.ID]bool{{}: stray},
+			sessions: []fsm.SessionInfo{{TTLNanos: uint64(time.Minute), Processes: make([]fsm.Process, 2)}},
+		})
+		time.Sleep(strayMax + time.Millisecond)
+	}
+}
 
 // says makes an agent send r to an application, ann.
 func (s *teller) says(r *api.SessionResponse) {

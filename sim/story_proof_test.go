@@ -98,6 +98,35 @@ func TestStoryStrayIsStruckOff(t *testing.T) {
 	})
 }
 
+// After a restart of the agent, the opener is stopped and does not resume, and a process that had joined dies. The
+// agent may neither end the session nor change it, and the checkers must accept that. After the resume, it strikes
+// the dead process off.
+func TestStoryJoinedDiesBeforeTheResume(t *testing.T) {
+	story(t, func(c *Cluster) {
+		const ttl = time.Minute
+		f1 := c.Forwarders[0]
+		a := c.attach(f1, "a", ttl)
+		c.acquire(a, 2, "x")
+		b := c.join(a, "b", ttl)
+		token := c.token("x")
+		f1.Host.Restart()
+		c.Checks.judgeCalm()
+		check := func(length time.Duration) {
+			for end := c.W.Now() + length; c.W.Now() < end; time.Sleep(100 * time.Millisecond) {
+				c.Checks.Now()
+			}
+		}
+		check(2 * calmGrace)
+		b.Kill()
+		check(2 * strayMax)
+		c.resume(a, ttl, &api.Belief{Seq: 2, Token: token, Lock: "x"})
+		check(2 * strayMax)
+		if now := c.token("x"); now != token {
+			c.Fatal("x went from token %d to %d while its holder lives", token, now)
+		}
+	})
+}
+
 // resume makes a connect again, resume its session, and say which holds it believes to have.
 // The sequence numbers that a has used before must end at 2.
 func (c *Cluster) resume(a *RawApp, ttl time.Duration, holds ...*api.Belief) {
