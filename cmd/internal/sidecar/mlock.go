@@ -55,14 +55,45 @@ func mlockProgram() (size uintptr, err error) {
 	if len(program) == 0 {
 		return 0, errors.New("/proc/self/maps does not show the program's file")
 	}
+	return mlockWithin(allowed.Cur, program)
+}
+
+// mlockWithin locks the mappings if the limit on locked memory allows that, and returns their size.
+func mlockWithin(limit uint64, program []mapping) (size uintptr, err error) {
 	for _, m := range program {
 		size += m.size
 	}
-	err = mlockAll(program)
-	if err != nil {
-		return 0, fmt.Errorf("mlock of %d MiB: %w; the unit needs LimitMEMLOCK=64M", size>>20, err)
+	tooLow := uint64(size) > limit
+	if tooLow && !mayExceedLimit() {
+		return 0, limitError(limit, size)
 	}
-	return size, nil
+	err = mlockAll(program)
+	switch {
+	case err == nil:
+		return size, nil
+	case tooLow: // capabilities in a user namespace do not lift the limit
+		return 0, limitError(limit, size)
+	}
+	return 0, fmt.Errorf("mlock of %d MiB: %w; the limit is high enough, so a container or a system call filter "+
+		"may forbid it", size>>20, err)
+}
+
+// limitError cannot say who has set the limit: in a container, systemd lowers a unit's limit to the container's.
+func limitError(limit uint64, size uintptr) error {
+	return fmt.Errorf("the agent may lock %d KiB, and needs %d MiB: LimitMEMLOCK=64M allows that, "+
+		"unless a container has a lower limit", limit>>10, size>>20)
+}
+
+// mayExceedLimit reports whether this process has CAP_IPC_LOCK, and no system call filter. A filter such as
+// SystemCallFilter=~@memlock kills the caller of mlock, so under any filter only a high limit counts as permission.
+func mayExceedLimit() bool {
+	status, _ := os.ReadFile("/proc/self/status") // without it, no capability is found
+	var capabilities, filtered uint64
+	for line := range strings.Lines(string(status)) {
+		_, _ = fmt.Sscanf(line, "CapEff: %x", &capabilities)
+		_, _ = fmt.Sscanf(line, "Seccomp: %d", &filtered)
+	}
+	return capabilities&(1<<unix.CAP_IPC_LOCK) != 0 && filtered == 0
 }
 
 // mapping is a range of this process's addresses.

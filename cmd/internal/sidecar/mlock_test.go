@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -64,6 +65,13 @@ func TestARefusalLeavesNothingLocked(t *testing.T) {
 	}
 }
 
+func TestARefusalWithinTheLimitDoesNotBlameIt(t *testing.T) {
+	_, err := mlockWithin(64<<20, []mapping{{0, 1}})
+	if err == nil || strings.Contains(err.Error(), "LimitMEMLOCK") {
+		t.Errorf("got %v", err)
+	}
+}
+
 // lockingAgent starts an agent as systemd does, after a shell command that can set its limits. It returns the line
 // that the agent logs about its program, and how much it has locked.
 func lockingAgent(t *testing.T, setUp string) (line string, locked int) {
@@ -100,6 +108,9 @@ func needsToLock(t *testing.T) {
 	if err != nil || capabilities[0].Effective&(1<<unix.CAP_IPC_LOCK) == 0 {
 		needs.LeaveOut(t, "root with CAP_IPC_LOCK")
 	}
+	if filtered, _ := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0); filtered != 0 {
+		needs.LeaveOut(t, "no system call filter")
+	}
 }
 
 func TestProgramIsLockedIfTheKernelAllows(t *testing.T) {
@@ -111,12 +122,49 @@ func TestProgramIsLockedIfTheKernelAllows(t *testing.T) {
 	}{
 		"allowed":         {"exec", "locked the program", true},
 		"turned off":      {"ulimit -l 0 && exec", "LimitMEMLOCK is 0", false},
-		"too low a limit": {"ulimit -l 64 && exec setpriv --bounding-set=-ipc_lock", "the unit needs LimitMEMLOCK=64M", false},
+		"too low a limit": {"ulimit -l 64 && exec setpriv --bounding-set=-ipc_lock", "may lock 64 KiB", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			line, locked := lockingAgent(t, c.setUp)
 			if !strings.Contains(line, c.says) || (locked > 0) != c.locks || c.locks && !strings.Contains(line, fmt.Sprint("bytes=", locked)) {
+				t.Errorf("%d bytes are locked, and the log says %s", locked, line)
+			}
+		})
+	}
+}
+
+// killAtMlock gives the processes that this goroutine starts a filter like SystemCallFilter=~@memlock. The
+// goroutine's thread keeps the filter, and so ends with it.
+func killAtMlock(t *testing.T) {
+	t.Helper()
+	runtime.LockOSThread()
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the call's number
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_MLOCK, Jf: 1},
+		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_KILL_PROCESS},
+		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW},
+	}
+	mustWork(t, unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))
+	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	_, _, errno := unix.Syscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&program)))
+	if errno != 0 {
+		t.Fatal(errno)
+	}
+}
+
+// Such a unit has systemd's default limit, which is at most 8 MiB.
+func TestAgentLivesUnderAUnitThatForbidsMlock(t *testing.T) {
+	needsToLock(t)
+	needs.Programs(t, "setpriv")
+	for name, setUp := range map[string]string{
+		"root":                 "ulimit -l 64 && exec",
+		"without CAP_IPC_LOCK": "ulimit -l 64 && exec setpriv --bounding-set=-ipc_lock",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			killAtMlock(t)
+			if line, locked := lockingAgent(t, setUp); locked > 0 || !strings.Contains(line, "may lock 64 KiB") {
 				t.Errorf("%d bytes are locked, and the log says %s", locked, line)
 			}
 		})
