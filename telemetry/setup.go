@@ -114,7 +114,7 @@ func (t *Telemetry) makeMetrics(ctx context.Context, who *resource.Resource, env
 	if err != nil {
 		return err
 	}
-	options := []metric.Option{metric.WithReader(scraped), metric.WithResource(who)}
+	options := []metric.Option{metric.WithReader(scraped), metric.WithResource(who), metric.WithCardinalityLimit(seriesMax)}
 	if env.metrics {
 		if r, err := autoexport.NewMetricReader(ctx); err != nil {
 			t.log.Warn("metrics are not sent: look at the OTEL_ variables", "error", err)

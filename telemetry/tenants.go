@@ -5,6 +5,13 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
+// tenantsMax is how many tenants fit into the metrics.
+const tenantsMax = 5000
+
+// seriesMax limits the series of each metric, because the SDK has no limit for a single one. The refusals have the
+// most. The SDK keeps the last series for otel_metric_overflow, into which it merges all further ones.
+var seriesMax = tenantsMax*len(causes) + 1
+
 // TenantUse is what the leader has counted of one tenant.
 type TenantUse struct {
 	Name                           string
