@@ -60,7 +60,7 @@ var _ memberlist.NodeAwareTransport = (*transport)(nil)
 func newTransport(running context.Context, sockets sockets, p *Pool) *transport {
 	return &transport{
 		sockets: sockets, guard: p.guard, isForeign: p.isForeign, plaintext: p.getsPlaintext, log: p.log, running: running,
-		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), gate: cmp.Or(p.cfg.Gate, undecided.NewGate(0)),
+		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), gate: cmp.Or(p.cfg.Gate, undecided.NewGate(0, nil)),
 		closing: make(chan struct{}),
 	}
 }

@@ -103,7 +103,7 @@ func NewMux(listener net.Listener, server string, secure func(net.Conn) (net.Con
 		secure = func(conn net.Conn) (net.Conn, error) { return conn, nil }
 	}
 	m := &Mux{
-		listener: listener, server: server, secure: secure, gate: undecided.NewGate(0),
+		listener: listener, server: server, secure: secure, gate: undecided.NewGate(0, nil),
 		links: newProtocolListener(listener.Addr()), raft: make(map[Protocol]*protocolListener),
 	}
 	// Register both protocols. Their listeners stay closed until a Raft server starts.

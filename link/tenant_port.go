@@ -7,22 +7,13 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// After an election, all sidecars connect at once. Their handshakes get many slots and much time:
-// if they failed and were repeated, they would keep the new leader busy.
-const (
-	// LoginTimeout is how long the TLS handshake and the login may take.
-	LoginTimeout = time.Minute
-	// loginsMax is the maximum number of connections that have no Welcome yet.
-	loginsMax = 2048
-	// acceptsPerSecond limits the CPU time that a server spends on unauthenticated handshakes.
-	acceptsPerSecond = 1000
-)
+// LoginTimeout is how long the TLS handshake and the login may take. It is long, because after an election all
+// sidecars connect at once.
+const LoginTimeout = time.Minute
 
 // TenantHandler serves the connections of the tenants' port. The agent implements it.
 type TenantHandler interface {
@@ -50,9 +41,11 @@ func RemoteAddress(conn TenantConn) string {
 // ServeTenants serves the tenants' port until ctx ends or the listener fails. If ctx ended, it
 // returns nil. It closes the listener and all connections, and waits for every call of handler.
 //
-// The listener secures its connections. It must leave the handshake to the first Read, and their
-// Close must not block. Those without a Welcome take at most a quarter of descriptors.
-func ServeTenants(ctx context.Context, listener net.Listener, handler TenantHandler, descriptors int) error {
+// secure wraps each connection. It must leave the handshake to the first Read, and the Close of its result must not
+// block. A connection holds a slot of gate until its Welcome.
+func ServeTenants(ctx context.Context, listener net.Listener, gate *undecided.Gate, secure func(net.Conn) net.Conn,
+	handler TenantHandler,
+) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -61,34 +54,21 @@ func ServeTenants(ctx context.Context, listener net.Listener, handler TenantHand
 		<-ctx.Done()
 		_ = listener.Close()
 	})
-	logins, accepts := loginLimits(descriptors)
-	for accepts.Wait(ctx) == nil {
-		conn, err := accept(ctx, listener)
-		if ctx.Err() == nil && err != nil {
-			return fmt.Errorf("accept a connection on the tenants' port: %w", err)
-		}
-		if err == nil {
-			logins.Add(conn)
-			running.Go(func() { serveTenant(ctx, conn, logins, handler) })
-		}
+	next := func() (net.Conn, error) { return accept(ctx, listener) }
+	err := gate.Admit(ctx, next, func(h *undecided.Handshake) {
+		running.Go(func() { serveTenant(ctx, secure(h), sync.OnceFunc(h.Done), handler) })
+	})
+	if ctx.Err() != nil {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("accept a connection on the tenants' port: %w", err)
 }
 
-// loginLimits returns the slots and the pace of the tenants' port. With few descriptors it accepts more slowly,
-// so that a login has almost half a second before it is the oldest, and is closed.
-func loginLimits(descriptors int) (*undecided.Conns, *rate.Limiter) {
-	slots := max(descriptors/4, 8)
-	if slots >= loginsMax {
-		return undecided.New(loginsMax), rate.NewLimiter(acceptsPerSecond, acceptsPerSecond)
-	}
-	return undecided.New(slots), rate.NewLimiter(rate.Limit(min(2*slots, acceptsPerSecond)), slots/8)
-}
-
-func serveTenant(ctx context.Context, conn net.Conn, logins *undecided.Conns, handler TenantHandler) {
+// serveTenant calls decided when the login has ended, and again when the connection ends.
+func serveTenant(ctx context.Context, conn net.Conn, decided func(), handler TenantHandler) {
 	c := tenantDownConn{newMessageConn(conn)}
+	defer decided()
 	defer c.Close()
-	defer logins.Remove(conn)
 	defer context.AfterFunc(ctx, c.Close)()
 	_ = conn.SetWriteDeadline(time.Now().Add(LoginTimeout)) // the handshake writes
 	login := new(linkpb.Login)
@@ -96,7 +76,7 @@ func serveTenant(ctx context.Context, conn net.Conn, logins *undecided.Conns, ha
 		return
 	}
 	handler.ServeTenant(ctx, login, func(w *linkpb.Welcome) error {
-		logins.Remove(conn)
+		decided()
 		return c.write(&linkpb.DownBatch{Welcome: w})
 	}, c)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -31,13 +33,15 @@ func (p tenantPort) ServeTenant(ctx context.Context, login *linkpb.Login, welcom
 	}
 }
 
+func plaintext(conn net.Conn) net.Conn { return conn }
+
 func withTenantPort(t *testing.T, test func(*testing.T, tenantPort)) {
 	synctest.Test(t, func(t *testing.T) {
 		p := tenantPort{newTestNet(), make(chan TenantConn, 1)}
 		listener := p.listen("port")
 		var serving sync.WaitGroup
 		serving.Go(func() {
-			if err := ServeTenants(t.Context(), listener, p, 4*loginsMax); err != nil {
+			if err := ServeTenants(t.Context(), listener, undecided.NewLoginGate(0, nil), plaintext, p); err != nil {
 				t.Errorf("ServeTenants: %v", err)
 			}
 		})
@@ -123,13 +127,14 @@ func TestTenantPortClosesSilentConnections(t *testing.T) {
 		up, down := p.open(t)
 		began := time.Now()
 		oldest, _ := p.dial(t.Context(), "port")
+		time.Sleep(time.Millisecond)
 		newest := oldest
-		for range loginsMax {
+		for range 2048 { // its slots
 			newest, _ = p.dial(t.Context(), "port")
 		}
 		_, _ = io.ReadAll(oldest)
 		if took := time.Since(began); took < time.Second || took > 2*time.Second {
-			t.Errorf("the oldest connection was closed after %v, want 1 to 2 s: accepts are paced, and slots are limited", took)
+			t.Errorf("the oldest connection was closed after %v, want 1 to 2 s: slots are limited", took)
 		}
 		_ = up.Send([]*Up{beat(1)})
 		if _, err := down.Recv(); err != nil {
@@ -149,16 +154,19 @@ func TestTenantPortWithFewDescriptors(t *testing.T) {
 		p := tenantPort{newTestNet(), make(chan TenantConn, 1)}
 		listener := p.listen("port")
 		var serving sync.WaitGroup
-		serving.Go(func() { _ = ServeTenants(t.Context(), listener, p, descriptors) })
+		serving.Go(func() {
+			_ = ServeTenants(t.Context(), listener, undecided.NewLoginGate(descriptors, nil), plaintext, p)
+		})
 		t.Cleanup(serving.Wait)
 		began := time.Now()
 		oldest, _ := p.dial(t.Context(), "port")
+		time.Sleep(time.Millisecond)
 		for range descriptors / 4 {
 			_, _ = p.dial(t.Context(), "port")
 		}
 		_, _ = io.ReadAll(oldest)
-		if took := time.Since(began); took < 400*time.Millisecond || took > 500*time.Millisecond {
-			t.Errorf("the oldest connection was closed after %v, want 400 to 500 ms", took)
+		if took := time.Since(began); took != 512*time.Millisecond {
+			t.Errorf("the oldest connection was closed after %v, want 512 ms", took)
 		}
 	})
 }

@@ -132,28 +132,14 @@ func (s *ServerCertificate) Err() error {
 	return nil
 }
 
-// Listener secures the connections of inner. Each does its handshake in its first Read.
-func (s *ServerCertificate) Listener(inner net.Listener) net.Listener {
-	return &serverListener{Listener: inner, config: &tls.Config{
+// Secure returns the server's end of a TLS connection, which does its handshake in its first Read.
+func (s *ServerCertificate) Secure(conn net.Conn) net.Conn {
+	limited := &peekedConn{Conn: conn, left: helloMax}
+	return &serverConn{abruptConn{tls.Server(limited, &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		SessionTicketsDisabled: true,
 		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.current.Load(), nil },
-	}}
-}
-
-type serverListener struct {
-	net.Listener
-	config *tls.Config
-}
-
-// Accept implements net.Listener.
-func (l *serverListener) Accept() (net.Conn, error) {
-	conn, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	limited := &peekedConn{Conn: conn, left: helloMax}
-	return &serverConn{abruptConn{tls.Server(limited, l.config)}, limited}, nil
+	})}, limited}
 }
 
 // serverConn reads at most helloMax bytes during its handshake, in which a sidecar sends no certificate.

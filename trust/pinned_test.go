@@ -52,11 +52,12 @@ func TestOnlyAPinnedServerIsAccepted(t *testing.T) {
 		network := bufconn.Listen(1 << 20)
 		defer network.Close()
 		go func() {
-			for listener := server.Listener(network); ; {
-				conn, err := listener.Accept()
+			for {
+				raw, err := network.Accept()
 				if err != nil {
 					return
 				}
+				conn := server.Secure(raw)
 				go func() { _, _ = io.Copy(conn, conn); _ = conn.Close() }()
 			}
 		}()

@@ -191,7 +191,7 @@ func (d *Daemon) openAgent() error {
 		return err
 	}
 	address := d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port)
-	handshakes := undecided.NewGate(uds.DescriptorsMax())
+	handshakes := undecided.NewGate(uds.DescriptorsMax(), d.log)
 	if d.pool, err = d.newPool(address, incarnation, handshakes); err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/raftlock/raftlock/agent"
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
 	"github.com/raftlock/raftlock/internal/mtu"
+	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/telemetry/key"
 	"github.com/raftlock/raftlock/trust"
@@ -88,6 +89,7 @@ func (o Options) tenantsRemarks() []string {
 type tenantPort struct {
 	agent.TenantPort
 	listener net.Listener
+	secure   func(net.Conn) net.Conn
 	updaters []func(context.Context) error // each runs until its context ends
 }
 
@@ -132,7 +134,7 @@ func (d *Daemon) openTenantPort() error {
 	if p.Address = at.String(); at.IP.IsUnspecified() || at.IP.Equal(net.ParseIP(d.opt.Bind)) {
 		p.Address = d.opt.advertised(at.Port)
 	}
-	p.listener, d.tenants = certificate.Listener(l), p
+	p.listener, p.secure, d.tenants = l, certificate.Secure, p
 	return nil
 }
 
@@ -146,7 +148,8 @@ func (d *Daemon) serveTenants(ctx context.Context) error {
 		updating.Go(func() { _ = run(ctx) }) // they return only nil
 	}
 	d.log.Info("serving tenants", key.Address, d.tenants.Address)
-	return link.ServeTenants(ctx, d.tenants.listener, d.agent, uds.DescriptorsMax())
+	logins := undecided.NewLoginGate(uds.DescriptorsMax(), d.log)
+	return link.ServeTenants(ctx, d.tenants.listener, logins, d.tenants.secure, d.agent)
 }
 
 // usableMemory returns the smaller of the host's memory and the container's limit, or 0 if neither is known.

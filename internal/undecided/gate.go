@@ -1,10 +1,15 @@
 package undecided
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"log/slog"
 	"net"
 	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/raftlock/raftlock/telemetry/key"
 )
 
 const (
@@ -31,11 +36,18 @@ const (
 	// emptyAfter is how long an accept must block to show that the kernel's queue was empty.
 	emptyAfter = time.Millisecond
 
-	// firstBytesMax has room for a ClientHello.
-	firstBytesMax = 2 << 10
+	// warnEvery is how often a Gate may log that it closes connections.
+	warnEvery = time.Minute
 )
 
-var errNoTurn = errors.New("too many handshakes are waiting for the CPU")
+// After an election, all tenants' sidecars connect at once. Their logins get many slots and much time:
+// if they failed and were repeated, they would keep the new leader busy.
+const (
+	loginsMax     = 2048
+	loginStallMax = 2 * time.Second
+	// loginsPerSecond limits the CPU time that a server spends on their handshakes.
+	loginsPerSecond = 1000
+)
 
 // Gate limits the descriptors, memory and CPU time of incoming handshakes, in such a way that those that it
 // has begun also finish. Several ports may share one.
@@ -43,22 +55,41 @@ var errNoTurn = errors.New("too many handshakes are waiting for the CPU")
 // A handshake needs a slot. While none is free, new connections wait in the kernel's accept queue, and only
 // stalled ones are closed to make room. When its first bytes have arrived, a handshake waits for a turn, which
 // lasts until it uses the network again. So a stalled one never holds a turn.
+//
+// A connection is silent until it has sent enough to get an answer, and again once it is refused. During a flood
+// of those, they count as stalled much sooner.
 type Gate struct {
 	slots, turns chan struct{} // semaphores
+	pace         *rate.Limiter // if it is not nil, handshakes wait for it instead of a turn
 	evict        chan struct{} // stalled handshakes receive from it, the oldest first
 	stalledAfter time.Duration
+	flood        flood
+	log          *slog.Logger
+	warnings     rate.Sometimes
 }
 
-// NewGate makes a Gate that uses at most a quarter of the given number of descriptors. 0 means that they have
-// no limit.
-func NewGate(descriptors int) *Gate {
-	slots := slotsMax
+// NewGate makes a Gate for the connections between agents. It uses at most a quarter of the given number of
+// descriptors, and 0 means that they have no limit. log may be nil.
+func NewGate(descriptors int, log *slog.Logger) *Gate {
+	return newGate(descriptors, slotsMax, stallMax, log)
+}
+
+// NewLoginGate is like NewGate, for the tenants' port. Sidecars wait for a minute, so none is closed for lack of a turn.
+func NewLoginGate(descriptors int, log *slog.Logger) *Gate {
+	g := newGate(descriptors, loginsMax, loginStallMax, log)
+	g.pace = rate.NewLimiter(loginsPerSecond, loginsPerSecond)
+	return g
+}
+
+func newGate(descriptors, slots int, stalledAfter time.Duration, log *slog.Logger) *Gate {
 	if descriptors > 0 {
-		slots = min(max(descriptors/4, 2), slotsMax) // each port holds one while it waits for a connection
+		slots = min(max(descriptors/4, 2), slots) // each port holds one while it waits for a connection
 	}
+	stalledAfter = min(time.Duration(slots)*stallPerSlot, stalledAfter)
 	return &Gate{
 		slots: make(chan struct{}, slots), turns: make(chan struct{}, turnsMax), evict: make(chan struct{}),
-		stalledAfter: min(time.Duration(slots)*stallPerSlot, stallMax),
+		stalledAfter: stalledAfter, flood: flood{stalledAfter: stalledAfter},
+		log: cmp.Or(log, slog.New(slog.DiscardHandler)), warnings: rate.Sometimes{Interval: warnEvery},
 	}
 }
 
@@ -77,9 +108,9 @@ func (g *Gate) Admit(ctx context.Context, accept func() (net.Conn, error), start
 		if time.Since(asked) >= emptyAfter {
 			emptyAt = time.Now()
 		}
-		h := &Handshake{Conn: conn, gate: g, arrived: emptyAt, fresh: true}
+		h := &Handshake{Conn: conn, gate: g, ctx: ctx, arrived: emptyAt, fresh: true, silent: true, hurried: g.flood.hurries()}
 		h.detach = context.AfterFunc(ctx, h.abort)
-		h.watch()
+		h.unwatch = h.watch(g.stalledAfter)
 		start(h)
 	}
 	return ctx.Err()
@@ -107,110 +138,12 @@ func (g *Gate) takeSlot(ctx context.Context) bool {
 	}
 }
 
-// Handshake is a connection that holds a slot until Done is called. The peer must send first. Until Done,
-// only one goroutine may use it.
-type Handshake struct {
-	net.Conn
-	gate    *Gate
-	arrived time.Time // at the earliest
-	detach  func() bool
-	unwatch func()
+func (g *Gate) full() bool { return len(g.slots) == cap(g.slots) }
 
-	fresh   bool // nothing has been read yet
-	hasTurn bool
-	unread  []byte
-}
-
-// watch lets the Gate evict the handshake once it is stalled, until unwatch is called.
-func (h *Handshake) watch() {
-	ended := make(chan struct{})
-	stalled := time.AfterFunc(h.gate.stalledAfter, func() {
-		select {
-		case <-h.gate.evict:
-			h.abort()
-			<-ended
-		case <-ended:
-		}
+// warnOfEviction names one of the connections that are closed to make room, as an example.
+func (g *Gate) warnOfEviction(conn net.Conn) {
+	g.warnings.Do(func() {
+		g.log.Warn("too many connections stall in their handshake, so some are closed: check what opens them",
+			key.Address, conn.RemoteAddr().String(), "to", conn.LocalAddr().String(), "limit", cap(g.slots))
 	})
-	h.unwatch = func() {
-		if !stalled.Stop() {
-			ended <- struct{}{}
-		}
-	}
-}
-
-// abort closes the connection with a reset, so that the kernel keeps nothing for a peer that does not answer.
-func (h *Handshake) abort() {
-	if tcp, ok := h.Conn.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0)
-	}
-	_ = h.Conn.Close()
-}
-
-// Read implements net.Conn.
-func (h *Handshake) Read(p []byte) (int, error) {
-	if h.fresh {
-		if err := h.begin(); err != nil {
-			return 0, err
-		}
-	}
-	if len(h.unread) == 0 {
-		h.endTurn()
-		return h.Conn.Read(p)
-	}
-	n := copy(p, h.unread)
-	h.unread = h.unread[n:]
-	if len(h.unread) == 0 {
-		h.unread = nil // frees the buffer
-	}
-	return n, nil
-}
-
-// begin waits for the peer's first bytes, and then for a turn.
-func (h *Handshake) begin() error {
-	first := make([]byte, firstBytesMax)
-	n, err := h.Conn.Read(first)
-	if n == 0 {
-		return err
-	}
-	h.unwatch() // the wait for a turn is not the peer's fault
-	defer h.watch()
-	select {
-	case h.gate.turns <- struct{}{}:
-		h.fresh, h.hasTurn, h.unread = false, true, first[:n]
-		return nil
-	case <-time.After(max(turnWithin-time.Since(h.arrived), turnWithinMin)):
-		h.abort()
-		return errNoTurn
-	}
-}
-
-func (h *Handshake) endTurn() {
-	if h.hasTurn {
-		h.hasTurn = false
-		<-h.gate.turns
-	}
-}
-
-// Write implements net.Conn.
-func (h *Handshake) Write(p []byte) (int, error) {
-	h.endTurn()
-	return h.Conn.Write(p)
-}
-
-// CloseWrite half-closes the connection, if it is of a kind that can do that.
-func (h *Handshake) CloseWrite() error {
-	if half, ok := h.Conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
-	}
-	return errors.ErrUnsupported
-}
-
-// Done frees the slot, and leaves the connection as it is. It must be called exactly once.
-func (h *Handshake) Done() {
-	h.fresh = false
-	h.endTurn()
-	h.unwatch()
-	h.detach()
-	<-h.gate.slots
 }

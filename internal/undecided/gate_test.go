@@ -25,6 +25,7 @@ const (
 // a proof. Then it sends a welcome.
 type port struct {
 	ctx     context.Context
+	gate    *Gate
 	queue   chan net.Conn
 	cost    time.Duration // of an answer
 	cpu     chan struct{} // one core
@@ -48,12 +49,16 @@ func (p *peak) add(n int) {
 }
 
 // withPort runs test beside a port, and returns the port when all its goroutines have ended.
-func withPort(t *testing.T, descriptors int, cost time.Duration, test func(*testing.T, *port)) (p *port) {
+func withPort(t *testing.T, descriptors int, cost time.Duration, test func(*testing.T, *port)) *port {
+	return withGate(t, func() *Gate { return NewGate(descriptors, nil) }, cost, test)
+}
+
+func withGate(t *testing.T, gate func() *Gate, cost time.Duration, test func(*testing.T, *port)) (p *port) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		p = &port{ctx: ctx, queue: make(chan net.Conn, kernelQueue), cost: cost, cpu: make(chan struct{}, 1)}
+		p = &port{ctx: ctx, gate: gate(), queue: make(chan net.Conn, kernelQueue), cost: cost, cpu: make(chan struct{}, 1)}
 		p.running.Go(func() {
-			_ = NewGate(descriptors).Admit(ctx, p.accept, func(h *Handshake) { p.running.Go(func() { p.serve(h) }) })
+			_ = p.gate.Admit(ctx, p.accept, func(h *Handshake) { p.running.Go(func() { p.serve(h) }) })
 		})
 		defer p.running.Wait()
 		defer cancel()
@@ -78,7 +83,14 @@ func (p *port) serve(h *Handshake) {
 	defer h.Done()
 	defer p.open.add(-1)
 	_ = h.SetDeadline(time.Now().Add(diallerTimeout))
-	if _, err := io.ReadFull(h, make([]byte, len("hello"))); err != nil {
+	hello := make([]byte, len("hello"))
+	if _, err := io.ReadFull(h, hello); err != nil {
+		return
+	}
+	if string(hello) != "hello" { // refuse it as package trust does
+		_, _ = h.Write(nil)
+		_ = h.CloseWrite()
+		_, _ = h.Read(hello)
 		return
 	}
 	p.computing.add(1)
@@ -106,6 +118,14 @@ func (b *buffered) Read(p []byte) (int, error) {
 	n := copy(p, b.first)
 	b.first = b.first[n:]
 	return n, nil
+}
+
+// Write leaves out an empty write, for which a pipe would wait.
+func (b *buffered) Write(p []byte) (int, error) {
+	if len(p) == 0 {
+		return 0, nil
+	}
+	return b.Conn.Write(p)
 }
 
 // connect returns nil if the kernel's queue is full.
@@ -238,7 +258,7 @@ func TestEvictionIsAReset(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	running.Go(func() {
-		_ = NewGate(8).Admit(ctx, listener.Accept, func(h *Handshake) {
+		_ = NewGate(8, nil).Admit(ctx, listener.Accept, func(h *Handshake) {
 			running.Go(func() {
 				defer h.Done()
 				_, _ = io.Copy(io.Discard, h)
@@ -264,7 +284,7 @@ func TestEvictionIsAReset(t *testing.T) {
 // The slot that a port frees goes to the port that has waited longer, and stays there while that one is idle.
 func TestPortEvictsAgainIfAnotherGetsTheSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := NewGate(8)
+		g := NewGate(8, nil)
 		for range cap(g.slots) {
 			g.slots <- struct{}{}
 		}

@@ -75,7 +75,7 @@ func TestLimitsPageIsTheCode(t *testing.T) {
 		"path of a socket":                                                   count("uds/os_native.go", "pathBytesMax") + " bytes",
 		"handshakes at the peer and gossip ports":                            count("internal/undecided/gate.go", "slotsMax") + ", or a quarter",
 		"handshakes that are sending a certificate":                          count("trust/unproved.go", "largeProofsMax"),
-		"logins at the tenants":                                              count("link/tenant_port.go", "loginsMax") + ", or a quarter",
+		"logins at the tenants":                                              count("internal/undecided/gate.go", "loginsMax") + ", or a quarter",
 	}
 	_, limits, _ := strings.Cut(read(t, limitsPage), "\n## Locks\n") // the table above that has measurements
 	page := rows(limits)
