@@ -25,7 +25,7 @@ hunt: ## faults: remove each safety rule and check that random schedules notice 
 	$(simulate) ./tests/mutant/cmd/mutants -run '$(MUTANT)' -seeds $(SEEDS)
 
 # Rules that nearly every seed notices: in twenty, all of them do.
-SOON := fsm-(exclusive|end-waits|free-promote|end-promote|order|mark-wait|reentry|token-reuse|snapshot-token|plain-satisfied)|agent-(ending|expire)
+SOON := fsm-(exclusive|end-waits|free-promote|end-promote|order|mark-wait|reentry|token-reuse|snapshot-token|plain-satisfied)|agent-(ending|expire)|jump-varies|term-ahead
 
 .PHONY: hunt-soon
 hunt-soon: ## faults: make hunt for a dozen rules that are caught quickly
