@@ -12,7 +12,10 @@ import (
 // Answer returns nil if it does not know the question, or if a save has failed. The
 // caller must then answer with an error, and never with an empty answer.
 func (b *Bootstrap) Answer(f *linkpb.Founding) *linkpb.FoundingAnswer {
-	v := b.readView()
+	var v snapshot
+	if f.GetPromise() != nil { // only this needs the view, and every new agent of a large pool may inquire here
+		v = b.readView()
+	}
 	b.writing.lock()
 	defer b.writing.unlock()
 	if b.err != nil {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -18,6 +17,8 @@ type snapshot struct {
 	// candidates has the agents eligible to be first voters, possibly including this one,
 	// sorted by name.
 	candidates []peer
+	// incarnations has those of the other candidates, in ascending order. With them, a restart counts as a change.
+	incarnations []uint64
 	// foreignTargets has the join targets that answer, but share no key with this agent. untried
 	// is true until every target has been tried.
 	foreignTargets []string
@@ -27,7 +28,7 @@ type snapshot struct {
 // trackView reads the view and records since when the candidates have been the same.
 func (b *Bootstrap) trackView() snapshot {
 	v := b.readView()
-	if key := fmt.Sprint(v.candidates, incarnations(v)); key != b.candidatesKey || b.candidatesSince.IsZero() {
+	if key := fmt.Sprint(v.candidates, v.incarnations); key != b.candidatesKey || b.candidatesSince.IsZero() {
 		b.candidatesKey, b.candidatesSince = key, time.Now()
 	}
 	return v
@@ -62,8 +63,10 @@ func (b *Bootstrap) readView() snapshot {
 		}
 		taken[m.Name] = true
 		v.candidates = append(v.candidates, peer{Name: m.Name, ServerID: m.ServerID, Address: m.Address})
+		v.incarnations = append(v.incarnations, m.Incarnation)
 	}
 	slices.SortFunc(v.candidates, func(a, b peer) int { return cmp.Compare(a.Name, b.Name) })
+	slices.Sort(v.incarnations)
 	return v
 }
 
@@ -99,20 +102,6 @@ func (b *Bootstrap) self() peer {
 // allowed reports whether --initial allows this name as one of the first voters.
 func (b *Bootstrap) allowed(name string) bool {
 	return len(b.cfg.Initial) == 0 || slices.Contains(b.cfg.Initial, name)
-}
-
-// incarnations returns the incarnations of all candidates as text. If a candidate
-// restarts, the text changes, and this counts as a change of the view.
-func incarnations(v snapshot) string {
-	var s strings.Builder
-	for _, p := range v.candidates {
-		for _, m := range v.members {
-			if m.Name == p.Name && m.ServerID == p.ServerID {
-				fmt.Fprintf(&s, "%d ", m.Incarnation)
-			}
-		}
-	}
-	return s.String()
 }
 
 // copiedServers returns the server ids that more than one agent in the view has. Their
