@@ -17,7 +17,7 @@ import (
 const (
 	// defaultPort is the gossip port if no other one is configured.
 	defaultPort = 7946
-	// joinTargetsMax limits the list of join targets, each of which has a goroutine.
+	// joinTargetsMax limits the list of join targets, each of which has two goroutines.
 	joinTargetsMax = 64
 	// hostBytesMax is the longest host name that DNS allows.
 	hostBytesMax = 253
@@ -83,7 +83,8 @@ type Config struct {
 	// JoinRetryAlone is the maximum delay while this agent sees no other agent.
 	// The default is 1 s.
 	JoinRetryAlone time.Duration
-	// JoinRetryMax is the maximum delay while it sees others. The default is 30 s.
+	// JoinRetryMax is the maximum delay while it sees others. The default is 30 s. In a large pool, the agents
+	// take turns instead; see smallPoolMax.
 	JoinRetryMax time.Duration
 	// JoinCheck is how often the join targets are resolved and checked again while all of them are
 	// live members. The default is 30 s.

@@ -24,6 +24,8 @@
 //   - Agents find each other as long as one join target can be reached. This is true
 //     after a full outage, after a partition, and after all addresses have changed.
 //     Names are resolved again at each attempt. Join adds an agent that is no target.
+//   - A pool of more than 90 agents dials a missing target about 7.5 times a second in all, if all of
+//     them have that target.
 //   - What unknown nodes say is limited in size and checked before it is returned or
 //     logged.
 //   - If there is a Guard, only agents that it accepts take part. A connection has 5 s to
@@ -52,9 +54,9 @@
 //     an event waits;
 //   - watchMembers copies Serf's members into the view when they change;
 //   - sendMetadata passes published values to Serf, which waits until they are broadcast;
-//   - the joiner has one for each join target;
+//   - the joiner has two for each join target;
 //   - the exchanger syncs the full state with a few other agents, soon after
-//     this agent has found any;
+//     this agent has found any, and with one after this agent was cut off from a large pool;
 //   - watchKeys publishes the ids of this agent's keys when they change;
 //   - the transport has one that unseals packets, one that accepts connections, and one for
 //     each connection that has not authenticated yet.

@@ -16,6 +16,10 @@ import (
 // peer.
 var exchangePauses = []time.Duration{time.Second, time.Second, 2 * time.Second, 4 * time.Second, 8 * time.Second}
 
+// cutCheckInterval is how often an agent checks whether it is cut off. A large pool needs longer than that to declare
+// an agent dead and stop telling it so.
+const cutCheckInterval = 10 * time.Second
+
 // exchanger runs a few extra full state syncs (push/pull) with random agents, after this agent
 // has found its first peer.
 //
@@ -39,24 +43,43 @@ func (s *exchanger) run(ctx context.Context) {
 			if !sleep(ctx, jitter(s.rand, pause)) {
 				return
 			}
-			s.exchange()
+			_ = s.exchange() // the next one makes up for it
 		}
 		s.await(ctx, func(v *view) bool { return v.others == 0 })
 	}
 }
 
-func (s *exchanger) exchange() {
+// returnAfterCuts syncs with a random agent each time that this one was cut off from a large pool, until ctx ends.
+//
+// The pool has then declared this agent dead. But this agent finds only one death in 8 s, so it still takes its join
+// targets for members, and does not dial them. Serf's own sync would bring it back only after minutes.
+func (s *exchanger) returnAfterCuts(ctx context.Context) {
+	wasCut := false
+	for sleep(ctx, jitter(s.rand, cutCheckInterval)) {
+		switch {
+		case s.pool.probesFail():
+			wasCut = wasCut || s.pool.view.Load().large()
+		case wasCut:
+			wasCut = s.exchange() != nil
+		}
+	}
+}
+
+// exchange syncs with a random living agent, if there is one.
+func (s *exchanger) exchange() error {
 	v := s.pool.view.Load()
 	own := s.pool.gossipAddress()
 	others := slices.SortedFunc(maps.Keys(v.reachable), netip.AddrPort.Compare)
 	others = slices.DeleteFunc(others, func(a netip.AddrPort) bool { return a == own })
 	if len(others) == 0 {
-		return
+		return nil
 	}
 	with := others[s.rand.IntN(len(others))].String()
-	if err := s.dial(with); err != nil {
+	err := s.dial(with)
+	if err != nil {
 		s.pool.log.Debug("exchange failed", slog.String(key.Address, with), slog.Any(key.Error, err))
 	}
+	return err
 }
 
 // await returns when ok is true for the view, or when ctx ends.

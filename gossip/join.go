@@ -31,7 +31,7 @@ const (
 // it forgets a node after a day without contact, forgets all nodes on restart, and dials only
 // addresses that it has seen before.
 //
-// Each target has its own goroutine and backoff. A DNS cache may name dead addresses for half a
+// Each target has its own goroutines and backoff. A DNS cache may name dead addresses for half a
 // minute, and dialling those must not hold up a target that works.
 type joiner struct {
 	pool *Pool
@@ -61,11 +61,12 @@ func (j *joiner) run(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
 	for place, i := range seeds.Perm(len(j.pool.targets)) {
-		random := rand.New(rand.NewPCG(seeds.Uint64(), 0))
+		seed, t := seeds.Uint64(), j.pool.targets[i]
 		work.Go(func() {
 			sleep(ctx, time.Duration(place)*headStart)
-			j.follow(ctx, j.pool.targets[i], random)
+			j.follow(ctx, t, rand.New(rand.NewPCG(seed, 0)))
 		})
+		work.Go(func() { j.takeTurns(ctx, t, rand.New(rand.NewPCG(seed, 1))) })
 	}
 }
 
@@ -74,20 +75,22 @@ func (j *joiner) run(ctx context.Context) {
 // Behind NAT or a load balancer, such as a Kubernetes Service, a target may answer but never appear
 // as a member. It is retried with the same backoff as after a failure: the first answers may have
 // come from this agent itself, or from only a part of the cluster.
+//
+// In a large pool, follow leaves most dials to takeTurns. Its timers still run, so it dials as usual as soon as the
+// pool shrinks.
 func (j *joiner) follow(ctx context.Context, t target, random *rand.Rand) {
 	cfg := j.pool.cfg
 	var pause time.Duration
+	var lost bool
 	for first := true; ctx.Err() == nil; first = false {
 		l, unresolved := j.resolveTarget(ctx, t)
-		silence, failed := j.joinMissing(ctx, l.missing, random)
+		var failed error
+		if first || len(l.missing) == 0 || j.dialsOutOfTurn(l, lost, random) {
+			failed = j.attempt(ctx, t, l, unresolved, random)
+		}
 		if ctx.Err() != nil {
 			return
 		}
-		if lookupIsSilent(unresolved) {
-			silence = unresolved
-		}
-		j.pool.silent.note(t, silence)
-		j.pool.joinErrors.Store(t, failed)
 		j.report(first, cmp.Or(unresolved, failed))
 
 		wait := cfg.JoinCheck
@@ -101,12 +104,27 @@ func (j *joiner) follow(ctx context.Context, t target, random *rand.Rand) {
 			pause = min(max(2*pause, cfg.JoinRetryMin), longest)
 			wait = pause
 		}
-		if j.waitForLoss(ctx, jitter(random, wait), l) {
+		if lost = j.waitForLoss(ctx, jitter(random, wait), l); lost {
 			// Rate-limit joins in case members keep flapping.
 			pause = 0
 			sleep(ctx, jitter(random, cfg.JoinRetryMin))
 		}
 	}
+}
+
+// attempt joins a target's missing addresses, records the result, and returns the last error. unresolved is the
+// error of the lookup.
+func (j *joiner) attempt(ctx context.Context, t target, l targetAddresses, unresolved error, random *rand.Rand) error {
+	silence, failed := j.joinMissing(ctx, l.missing, random)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if lookupIsSilent(unresolved) {
+		silence = unresolved
+	}
+	j.pool.silent.note(t, silence)
+	j.pool.joinErrors.Store(t, failed)
+	return failed
 }
 
 // resolveTarget resolves a join target, and checks which of its addresses belong to live members.
@@ -211,16 +229,21 @@ func (j *joiner) warnUnreachable(err error) {
 }
 
 // waitForLoss waits for d. It returns true early if this agent loses its last live peer, or a
-// member at one of the target's addresses.
+// member at one of the target's addresses, even one that has appeared only since the last lookup.
 func (j *joiner) waitForLoss(ctx context.Context, d time.Duration, l targetAddresses) bool {
 	wasAlone, timer := j.alone(), time.After(d)
 	for {
-		changed := j.pool.view.Load().changed
+		v := j.pool.view.Load()
+		for _, at := range l.missing {
+			if v.reachable[at] && !slices.Contains(l.inView, at) {
+				l.inView = append(l.inView, at)
+			}
+		}
 		if j.alone() && !wasAlone || j.anyOutOfView(l.inView) {
 			return true
 		}
 		select {
-		case <-changed:
+		case <-v.changed:
 		case <-timer:
 			return false
 		case <-ctx.Done():

@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -35,6 +34,8 @@ type story struct {
 	dialed []string
 	asked  int
 	ours   []netip.Addr
+
+	probesFail atomic.Bool
 }
 
 func (s *story) dial(address string) error {
@@ -92,7 +93,7 @@ func (s *story) see(addresses ...string) {
 	var members []serf.Member
 	for _, a := range addresses {
 		ip := at(a)
-		c := metadata{name: "m" + strconv.Itoa(int(ip.Addr().As4()[3])), incarnation: 1, address: "10.0.0.1:7950"}
+		c := metadata{name: "m" + ip.Addr().String(), incarnation: 1, address: "10.0.0.1:7950"}
 		members = append(members, serf.Member{Name: c.node(), Tags: c.tags(), Status: serf.StatusAlive, Addr: ip.Addr().AsSlice(), Port: ip.Port()})
 	}
 	s.pool.updateView(members, newInvalidTags(s.pool.log))
@@ -117,7 +118,7 @@ func joinsFrom(t *testing.T, port int, targets []string, tell func(*testing.T, *
 		if s.pool, err = New(c); err != nil {
 			t.Fatal(err)
 		}
-		s.pool.lookup = s.lookup
+		s.pool.lookup, s.pool.probesFail = s.lookup, s.probesFail.Load
 		ctx, cancel := context.WithCancel(t.Context())
 		var work sync.WaitGroup
 		defer work.Wait()
@@ -250,6 +251,24 @@ func TestLostTargetIsMissedAtOnceAndChurnIsNot(t *testing.T) {
 		time.Sleep(time.Second)
 		if made := s.dials(); len(made) == 0 || made[0] != "10.0.0.2:7946" {
 			t.Errorf("a lost target led to %v", made)
+		}
+	})
+}
+
+// A seed that restarts twice in a row may have lost its disk in between.
+func TestTargetThatHasJustReturnedIsMissedAtOnce(t *testing.T) {
+	joins(t, []string{"10.0.0.2"}, func(t *testing.T, s *story) {
+		s.see("10.0.0.3:7946")
+		time.Sleep(5 * time.Minute)
+		for s.dials(); len(s.dials()) == 0; { // until the next long pause begins
+			time.Sleep(time.Second)
+		}
+		s.see("10.0.0.2:7946", "10.0.0.3:7946")
+		time.Sleep(5 * time.Second)
+		s.see("10.0.0.3:7946")
+		time.Sleep(time.Second)
+		if len(s.dials()) == 0 {
+			t.Error("the lost target was not dialled")
 		}
 	})
 }
@@ -430,9 +449,13 @@ func TestHealedPartition(t *testing.T) {
 					return log.count("attempting reconnect to b") > 1 && log.count("attempting reconnect to c") > 1
 				})
 			}
+			if !b.probesFail() {
+				t.Error("b does not notice that its probes fail")
+			}
 			cut.Store(false)
 			b.sees(rest...)
 			c.sees(rest...)
+			eventually(t, "b's probes succeeding", func() bool { return !b.probesFail() })
 		})
 	}
 }

@@ -43,6 +43,9 @@ type Pool struct {
 	ready   chan struct{}
 	// serf is set before ready is closed.
 	serf *serf.Serf
+	// probesFail reports whether this agent's latest probes got no answer, not even from the agents that it asked
+	// for help. Run sets it before it starts the goroutines that call it.
+	probesFail func() bool
 	// view is the current view. It is replaced only while mu is held, and read without
 	// mu.
 	view atomic.Pointer[view]
@@ -90,6 +93,7 @@ func New(cfg Config) (*Pool, error) {
 		ready:          make(chan struct{}),
 		membersChanged: make(chan struct{}, 1),
 		published:      make(chan struct{}, 1),
+		probesFail:     func() bool { return false },
 		tune:           func(*serf.Config) {},
 		lookup:         lookupHost,
 		self: sighting{alive: true, metadata: metadata{
@@ -250,6 +254,7 @@ func (p *Pool) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	p.probesFail = func() bool { return s.Memberlist().GetHealthScore() > 0 }
 	var drain, work sync.WaitGroup
 	drain.Go(func() { p.drain(events, s.ShutdownCh()) })
 	work.Go(func() { p.watchMembers(ctx, s) })
@@ -268,6 +273,7 @@ func (p *Pool) Run(ctx context.Context) error {
 	}
 	work.Go(func() { newJoiner(p, dial).run(ctx) })
 	work.Go(func() { newExchanger(p, dial).run(ctx) })
+	work.Go(func() { newExchanger(p, dial).returnAfterCuts(ctx) })
 	p.serf = s
 	close(p.ready)
 	work.Wait()

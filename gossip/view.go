@@ -90,6 +90,10 @@ type view struct {
 	reachable map[netip.AddrPort]bool
 	// others is the number of living nodes without this one.
 	others int
+	// noCluster is true if no living node, this one included, belongs to a cluster.
+	noCluster bool
+	// runsRaft is true if this agent has published that it is a voter or a standby.
+	runsRaft bool
 	// cannotUnseal has the names in Serf of the nodes that have no key in common with this
 	// agent.
 	cannotUnseal map[string]bool
@@ -111,6 +115,8 @@ func newView(self sighting, seen []sighting, reachable map[netip.AddrPort]bool) 
 		claims:    make(map[string][]string, len(seen)),
 		reachable: reachable,
 		changed:   make(chan struct{}),
+		noCluster: self.metadata.clusterID == "",
+		runsRaft:  self.metadata.runsRaft(),
 
 		cannotUnseal: make(map[string]bool),
 	}
@@ -127,6 +133,7 @@ func newView(self sighting, seen []sighting, reachable map[netip.AddrPort]bool) 
 		}
 		if s.alive {
 			v.others++
+			v.noCluster = v.noCluster && s.metadata.clusterID == ""
 			v.claims[s.metadata.serverID] = append(v.claims[s.metadata.serverID], s.metadata.address)
 		}
 	}
@@ -206,6 +213,11 @@ func (s sighting) mayBeSameAgent(other sighting) bool {
 func (v *view) replaced(c metadata) bool {
 	i, ok := slices.BinarySearchFunc(v.members, c.name, func(m Member, name string) int { return strings.Compare(m.Name, name) })
 	return ok && v.members[i].Alive && v.members[i].Incarnation != c.incarnation
+}
+
+// runsRaft reports whether the agent says that it runs a Raft server. One that has not published both ids yet does not.
+func (c metadata) runsRaft() bool {
+	return c.serverID != "" && c.clusterID != "" && !c.forwarder && !c.noRaft
 }
 
 func isAlive(m *serf.Member) bool {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -28,6 +29,9 @@ const (
 	votersAge = 30 * time.Second
 	// searchInterval is the interval between attempts to rejoin through the saved addresses.
 	searchInterval = 2 * time.Second
+	// smallPoolMax is the size up to which each agent makes these attempts. In a larger pool, only about searchers
+	// agents do in each interval: one join merges two pools, and gossip tells the rest.
+	smallPoolMax, searchers = 90, 10
 	// firstJoinTime is how long the first join of such an attempt runs alone. Each join transfers the list of all
 	// agents, and the first usually makes the others needless.
 	firstJoinTime = 500 * time.Millisecond
@@ -248,8 +252,7 @@ func (p *Peers) Search(ctx context.Context) error {
 			seen, changed = leader, p.cfg.Gossip.Changed()
 			if !p.sees(leader) {
 				seen = ""
-				var joining atomic.Bool
-				Each(p.list(), func(r remembered) bool { return p.join(ctx, r, &joining) })
+				p.searchOnce(ctx)
 			}
 		}
 		select {
@@ -258,6 +261,21 @@ func (p *Peers) Search(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// searchOnce joins the saved agents that gossip does not show, unless it is the turn of other agents.
+func (p *Peers) searchOnce(ctx context.Context) {
+	alive, members := 0, p.cfg.Gossip.Members()
+	for i := range members {
+		if !members[i].Dead {
+			alive++
+		}
+	}
+	if alive > smallPoolMax && rand.N(alive) >= searchers {
+		return
+	}
+	var joining atomic.Bool
+	Each(p.list(), func(r remembered) bool { return p.join(ctx, r, &joining) })
 }
 
 func (p *Peers) sees(leader string) bool {
