@@ -156,7 +156,8 @@ func (x *strike) restoreAndForget() {
 	if x.rng.IntN(4) == 0 {
 		x.stepClocks()
 	}
-	for x.s.pass(x.upTo(3 * time.Second)); c.clockIsNearATerm(); {
+	x.s.pass(x.upTo(3 * time.Second))
+	for c.clockIsNearATerm() {
 		x.s.pass(time.Second)
 	}
 	c.W.Net.Heal()
