@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 
 	"google.golang.org/grpc/codes"
 
@@ -22,6 +23,8 @@ func (d *Server) Recover(ctx context.Context, q *api.RecoverRequest) (*api.Recov
 	if q.Look {
 		return d.looked(d.Recovery.Look(ctx, o))
 	}
+	// Log it first: a recovery that fails can have moved other agents already.
+	d.LogChange(ctx, slog.LevelWarn, "the administrator asks for a recovery", "now", q.Now, "empty", q.Empty, "above", q.Above)
 	result, err := d.Recovery.Recover(ctx, o)
 	if err != nil {
 		return nil, d.unrecovered(err)
@@ -92,16 +95,18 @@ func (d *Server) Follow(ctx context.Context, q *api.FollowRequest) (*api.FollowR
 	if err != nil {
 		return nil, d.unrecovered(err)
 	}
+	d.LogChange(ctx, slog.LevelWarn, "following a recovered cluster at the administrator's request", "cluster", id)
 	return &api.FollowResponse{ClusterId: id}, nil
 }
 
 // Disown makes this agent ignore a cluster that was recovered from its own, so that it can vote in
 // the old cluster again.
-func (d *Server) Disown(context.Context, *api.DisownRequest) (*api.DisownResponse, error) {
+func (d *Server) Disown(ctx context.Context, _ *api.DisownRequest) (*api.DisownResponse, error) {
 	id, err := d.Recovery.Disown()
 	if err != nil {
 		return nil, d.unrecovered(err)
 	}
+	d.LogChange(ctx, slog.LevelWarn, "disowned a recovered cluster at the administrator's request", "cluster", id)
 	return &api.DisownResponse{ClusterId: id}, nil
 }
 

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"errors"
+	"log/slog"
 
 	"google.golang.org/grpc"
 
@@ -29,6 +30,7 @@ func (d *Server) RestoreSnapshot(st grpc.ClientStreamingServer[api.RestoreSnapsh
 		}
 		return st.SendAndClose(answer)
 	}
+	d.LogChange(st.Context(), slog.LevelWarn, "the administrator asks for a restore", "now", o.Now, "above", o.Above)
 	result, err := d.Recovery.Restore(st.Context(), &upload{stream: st, part: first.Part}, o)
 	switch {
 	case errors.Is(err, recovery.ErrBackup):

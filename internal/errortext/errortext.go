@@ -52,3 +52,11 @@ func (t Text) AfterRetry() string {
 // ForeignTarget begins the line of the status about a join target that refuses this agent's key. The CLI
 // decides by it whether a key is "on all agents". Released agents and CLIs use these words, so they must stay.
 const ForeignTarget = "no connection to "
+
+// Drained is the problem of a request that an agent refuses during a drain. Its reason is QUEUE_FULL, so clients
+// look for these words to leave "queue full" out of their message. Released agents use them, so they must stay.
+const Drained = "this host's agent is being drained, and accepts no new locks"
+
+// DeadSocket explains a socket that refuses connections. Its file exists, so the path is probably right.
+const DeadSocket = "nobody listens on this socket file: the agent is down, or the file is an old one, " +
+	"as in a container that mounts it instead of its directory"

@@ -95,6 +95,7 @@ func TestMajorityIsLost(t *testing.T) {
 	})
 	out := last.administers(0, []*agent{last}, "recover", "--yes", "--now")
 	t.Log(out)
+	last.logsCaller(`recovery" now=true empty=false above=0`)
 	if held, err := last.get("kept"); err != nil || held.Token != kept {
 		t.Errorf("alice's lock with token %d: %+v, %v", kept, held, err)
 	}
@@ -132,6 +133,7 @@ func TestMajorityIsLost(t *testing.T) {
 	say()
 	for _, a := range lost[2:] {
 		t.Log(a.administers(0, []*agent{a}, "follow"))
+		must(t, a.hasLogged("following a recovered cluster", " command=raftlock"))
 	}
 	c.id = "" // it is another cluster now
 	c.whole(2*formTime, 5)

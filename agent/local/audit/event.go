@@ -59,6 +59,20 @@ type Caller struct {
 	Command string `json:"command,omitempty"`
 }
 
+// LogAttrs returns what is known of the caller, as attributes for the agent's log.
+func (c Caller) LogAttrs() (attrs []any) {
+	if c.User != "" {
+		attrs = append(attrs, "user", c.User)
+	}
+	if c.PID != 0 {
+		attrs = append(attrs, "pid", c.PID)
+	}
+	if c.Command != "" {
+		attrs = append(attrs, "command", c.Command)
+	}
+	return attrs
+}
+
 // TraceOf returns the request's trace id, or "" if the trace is not sampled.
 func TraceOf(ctx context.Context) string {
 	if s := trace.SpanContextFromContext(ctx); s.IsSampled() {

@@ -80,9 +80,7 @@ type Subject struct {
 func (s Subject) attrs(own ...any) []any {
 	all := appendSet(nil, key.Lock, s.Lock)
 	all = append(appendSet(all, key.Token, s.Token), own...)
-	all = appendSet(all, "user", s.Caller.User)
-	all = appendSet(all, "pid", s.Caller.PID)
-	all = appendSet(all, "command", s.Caller.Command)
+	all = append(all, s.Caller.LogAttrs()...)
 	all = appendSet(all, key.Owner, s.Owner)
 	return appendSet(all, key.Session, s.Session)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -66,13 +67,16 @@ func (d *Admin) SetVoters(ctx context.Context, q *api.SetVotersRequest) (*api.Se
 	r, err := d.s.a.Plain().Propose(ctx, set)
 	switch {
 	case err != nil:
-		return nil, d.s.refusal(err, changes)
+		err = d.s.refusal(err, changes)
 	case r.Code == command.Code_CODE_UNKNOWN_KIND:
-		return nil, notNow("the number of voters cannot be set yet: " + r.Detail + "; upgrade and start all agents, then run raftlock admin finish-upgrade")
+		err = notNow("the number of voters cannot be set yet: " + r.Detail + "; upgrade and start all agents, then run raftlock admin finish-upgrade")
 	case r.Code != command.Code_CODE_OK:
-		return nil, refused(api.Reason_REASON_INVALID, r.Detail)
+		err = refused(api.Reason_REASON_INVALID, r.Detail)
 	}
-	d.s.log.Info("number of voters set", "voters", q.Voters)
+	d.s.logChange(ctx, slog.LevelInfo, err, "number of voters set", "voters", q.Voters)
+	if err != nil {
+		return nil, err
+	}
 	now := d.follow(ctx, func(m *linkpb.MembersAnswer) bool { return m.Voters == q.Voters })
 	return &api.SetVotersResponse{Outlook: now.GetOutlook()}, nil
 }
@@ -102,10 +106,11 @@ func (d *Admin) RemoveServer(ctx context.Context, q *api.RemoveServerRequest) (*
 		return len(m.Servers) > 0 && !slices.ContainsFunc(m.Servers, func(s *linkpb.RaftServer) bool { return s.ServerId == id })
 	}
 	if !removed(now) {
-		if err := d.order(ctx, &linkpb.Order{Order: &linkpb.Order_Remove{Remove: id}}); err != nil {
+		err := d.order(ctx, &linkpb.Order{Order: &linkpb.Order_Remove{Remove: id}})
+		d.s.logChange(ctx, slog.LevelWarn, err, "asked the leader to remove a Raft server", "node", id, "name", q.Name)
+		if err != nil {
 			return nil, err
 		}
-		d.s.log.Warn("asked the leader to remove a Raft server", "node", id)
 		now = d.follow(ctx, removed)
 	}
 	return &api.RemoveServerResponse{ServerId: id, Removed: removed(now), Outlook: now.Outlook}, nil
@@ -158,10 +163,11 @@ func (d *Admin) FinishUpgrade(ctx context.Context, _ *api.FinishUpgradeRequest) 
 	if err != nil {
 		return nil, err
 	}
-	if err := d.order(ctx, &linkpb.Order{Order: &linkpb.Order_FinishUpgrade{FinishUpgrade: true}}); err != nil {
+	err = d.order(ctx, &linkpb.Order{Order: &linkpb.Order_FinishUpgrade{FinishUpgrade: true}})
+	d.s.logChange(ctx, slog.LevelWarn, err, "asked the leader to finish the upgrade")
+	if err != nil {
 		return nil, err
 	}
-	d.s.log.Warn("asked the leader to finish the upgrade")
 	now := d.follow(ctx, func(m *linkpb.MembersAnswer) bool { return m.Version != 0 && m.Version == m.VersionPossible })
 	if now.Version == before.Version && now.Version == now.VersionPossible && now.Version < command.VersionNewest {
 		// The version did not rise: a 0.2.0 leader accepts the request but ignores it, or a member

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -30,12 +31,12 @@ func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainRespo
 	defer cancel()
 	sessions, out := d.s.a.Sessions(), &api.DrainResponse{}
 	if q.Cancel {
-		d.cancelDrain()
+		d.cancelDrain(ctx)
 		return out, nil
 	}
 	begun := d.beginDrain(q.Poll)
 	if begun {
-		d.s.log.Info("drain started", "draining", true)
+		d.LogChange(ctx, slog.LevelInfo, "drain started", "draining", true)
 		d.awaitLeaderKnows(ctx)
 	}
 	free, turn := d.describeRole(ctx, out)
@@ -76,11 +77,11 @@ func (d *Admin) beginDrain(poll bool) (begun bool) {
 	return d.s.a.Sessions().Leave()
 }
 
-func (d *Admin) cancelDrain() {
+func (d *Admin) cancelDrain(ctx context.Context) {
 	d.drainMu.Lock()
 	defer d.drainMu.Unlock()
 	if d.s.a.Sessions().Leaving() {
-		d.s.log.Info("drain cancelled", "draining", false)
+		d.LogChange(ctx, slog.LevelInfo, "drain cancelled", "draining", false)
 	}
 	d.drainCancelled = true
 	d.s.a.Sessions().CancelDrain()
@@ -145,15 +146,14 @@ func (d *Admin) heldHere(ctx context.Context) []*localHold {
 // shared lock on other agents are not affected.
 func (d *Admin) revoke(ctx context.Context, held []*localHold) {
 	var all sync.WaitGroup
-	defer all.Wait()
-	begun := 0
+	var begun []*localHold
 	for _, h := range held {
-		if h.Revoked || h.Token == 0 || begun == revokedAtOnce {
+		if h.Revoked || h.Token == 0 || len(begun) == revokedAtOnce {
 			continue
 		}
-		begun++
+		begun = append(begun, h)
 		all.Go(func() {
-			c := &command.Reclaim{Lock: h.Lock, Token: h.Token, How: command.Reclaim_HOW_REVOKE, By: "administrator"}
+			c := &command.Reclaim{Lock: h.Lock, Token: h.Token, How: command.Reclaim_HOW_REVOKE, By: byAdministrator}
 			if h.sharer != (fsm.ID{}) {
 				c.Holder = h.sharer[:]
 			}
@@ -164,6 +164,11 @@ func (d *Admin) revoke(ctx context.Context, held []*localHold) {
 			}
 			h.Revoked = r.Code == command.Code_CODE_OK
 		})
+	}
+	all.Wait()
+	if done := slices.DeleteFunc(begun, func(h *localHold) bool { return !h.Revoked }); len(done) > 0 {
+		d.LogChange(ctx, slog.LevelWarn, "locks force-released for the drain",
+			"holds", len(done), "first", done[0].Lock, "last", done[len(done)-1].Lock, "by", byAdministrator)
 	}
 }
 

@@ -189,7 +189,7 @@ func TestPollDoesNotUndoACancel(t *testing.T) {
 func TestCancelWhileADrainWaitsForTheLeader(t *testing.T) {
 	withAdmin(t, func(t *testing.T, a *scripted, d *Admin) {
 		a.members = &linkpb.MembersAnswer{Servers: []*linkpb.RaftServer{{ServerId: a.ServerID(), Voter: true}}}
-		time.AfterFunc(noticeTimeout/2, d.cancelDrain)
+		time.AfterFunc(noticeTimeout/2, func() { d.cancelDrain(t.Context()) })
 		if r, err := d.Drain(t.Context(), &api.DrainRequest{}); err != nil || !r.Cancelled {
 			t.Errorf("got %v, %v", r, err)
 		}

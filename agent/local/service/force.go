@@ -1,7 +1,10 @@
 package service
 
 import (
+	"cmp"
 	"context"
+	"encoding/hex"
+	"log/slog"
 
 	"github.com/raftlock/raftlock/agent/local/audit"
 	"github.com/raftlock/raftlock/agent/local/policy"
@@ -46,13 +49,15 @@ func (s *API) forceRelease(ctx context.Context, q *api.ForceReleaseRequest, by s
 		r.How = command.Reclaim_HOW_NOW
 	}
 	holder, err := s.reclaim(ctx, r)
-	switch {
-	case err != nil:
-		return nil, err
-	case holder == nil:
+	if err == nil && holder == nil {
 		return &api.ForceReleaseResponse{}, nil
 	}
-	s.log.Warn("lock force-released", "lock", q.Lock, "token", holder.Token, "now", q.Now, "by", by)
+	attrs := []any{"lock", q.Lock, "token", cmp.Or(holder.GetToken(), r.Token), "now", q.Now, "by", by}
+	attrs = append(attrs, given("session", hex.EncodeToString(q.Holder), "why", q.Why)...)
+	s.logChange(ctx, slog.LevelWarn, err, "lock force-released", attrs...)
+	if err != nil {
+		return nil, err
+	}
 	s.record(ctx, audit.Event{What: audit.Forced, Lock: q.Lock, Token: holder.Token, Owner: holder.Owner})
 	unused := holder.Process == api.Process_PROCESS_GONE
 	answer := &api.ForceReleaseResponse{Held: true, Token: holder.Token, Unused: unused, Plain: !unused && len(holder.Session) == 0}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -60,9 +61,24 @@ func (d *Admin) ForceReleaseHolds(ctx context.Context, q *api.ForceReleaseHoldsR
 	}
 	done, err := d.s.reclaimAll(ctx, all)
 	if len(done) > 0 {
-		d.s.log.Warn("locks force-released", "holds", len(done), "first", done[0].Lock, "last", done[len(done)-1].Lock, "now", q.Now, "by", byAdministrator)
+		d.logReleased(ctx, q, done, nil)
+	}
+	if err != nil {
+		d.logReleased(ctx, q, q.Holds, err)
 	}
 	return &api.ForceReleaseHoldsResponse{Holds: done}, err
+}
+
+// logReleased logs one line for holds, which must not be empty, with the filters that have selected them.
+func (d *Admin) logReleased(ctx context.Context, q *api.ForceReleaseHoldsRequest, holds []*api.MatchingHold, outcome error) {
+	f := q.Filters
+	first, last := holds[0].Lock, holds[len(holds)-1].Lock
+	attrs := []any{"holds", len(holds), "first", first, "last", last, "now", q.Now, "by", byAdministrator}
+	attrs = append(attrs, given("pattern", f.GetPattern(), "owner", f.GetOwner(), "holder_user", f.GetUser(), "tenant", q.Tenant)...)
+	if f.GetPlain() || f.GetKept() {
+		attrs = append(attrs, "plain", f.Plain, "kept", f.Kept)
+	}
+	d.s.logChange(ctx, slog.LevelWarn, outcome, "locks force-released", append(attrs, given("why", q.Why)...)...)
 }
 
 // literalPrefix returns the start of a pattern up to its first wildcard. The leader then need not

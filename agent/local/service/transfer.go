@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 
@@ -29,6 +30,8 @@ func (d *Admin) TransferLeader(ctx context.Context, q *api.TransferLeaderRequest
 	}
 	now := from
 	if to != from {
+		// Log it first: the order can fail although it has caused an election.
+		d.LogChange(ctx, slog.LevelInfo, "asking the leader to hand over", given("to", q.Name)...)
 		refusal := d.order(ctx, &linkpb.Order{Order: &linkpb.Order_Transfer{Transfer: &linkpb.Transfer{To: to, Term: term}}})
 		moved := func(*linkpb.MembersAnswer) bool {
 			id, _, later, linked := d.s.a.LeaderLink()

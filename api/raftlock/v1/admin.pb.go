@@ -1925,8 +1925,12 @@ type ForceReleaseHoldsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Holds []*MatchingHold        `protobuf:"bytes,1,rep,name=holds,proto3" json:"holds,omitempty"`
 	// As in ForceReleaseRequest.
-	Now           bool   `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
-	Why           string `protobuf:"bytes,3,opt,name=why,proto3" json:"why,omitempty"`
+	Now bool   `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
+	Why string `protobuf:"bytes,3,opt,name=why,proto3" json:"why,omitempty"`
+	// The filters with which the caller has found the holds, and the tenant to whose holds it has
+	// narrowed them. They select nothing here: the agent only logs them, from 0.13.0 on.
+	Filters       *FindHoldsRequest `protobuf:"bytes,4,opt,name=filters,proto3" json:"filters,omitempty"`
+	Tenant        string            `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1978,6 +1982,20 @@ func (x *ForceReleaseHoldsRequest) GetNow() bool {
 func (x *ForceReleaseHoldsRequest) GetWhy() string {
 	if x != nil {
 		return x.Why
+	}
+	return ""
+}
+
+func (x *ForceReleaseHoldsRequest) GetFilters() *FindHoldsRequest {
+	if x != nil {
+		return x.Filters
+	}
+	return nil
+}
+
+func (x *ForceReleaseHoldsRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
 	}
 	return ""
 }
@@ -2513,11 +2531,13 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\x05after\x18\x06 \x01(\tR\x05after\"X\n" +
 	"\x11FindHoldsResponse\x12/\n" +
 	"\x05holds\x18\x01 \x03(\v2\x19.raftlock.v1.MatchingHoldR\x05holds\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\tR\x04next\"o\n" +
+	"\x04next\x18\x02 \x01(\tR\x04next\"\xc0\x01\n" +
 	"\x18ForceReleaseHoldsRequest\x12/\n" +
 	"\x05holds\x18\x01 \x03(\v2\x19.raftlock.v1.MatchingHoldR\x05holds\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\bR\x03now\x12\x10\n" +
-	"\x03why\x18\x03 \x01(\tR\x03why\"L\n" +
+	"\x03why\x18\x03 \x01(\tR\x03why\x127\n" +
+	"\afilters\x18\x04 \x01(\v2\x1d.raftlock.v1.FindHoldsRequestR\afilters\x12\x16\n" +
+	"\x06tenant\x18\x05 \x01(\tR\x06tenant\"L\n" +
 	"\x19ForceReleaseHoldsResponse\x12/\n" +
 	"\x05holds\x18\x01 \x03(\v2\x19.raftlock.v1.MatchingHoldR\x05holds\"\xa4\x01\n" +
 	"\fMatchingHold\x12\x12\n" +
@@ -2622,45 +2642,46 @@ var file_api_raftlock_v1_admin_proto_depIdxs = []int32{
 	15, // 2: raftlock.v1.DrainResponse.held:type_name -> raftlock.v1.LocalHold
 	31, // 3: raftlock.v1.FindHoldsResponse.holds:type_name -> raftlock.v1.MatchingHold
 	31, // 4: raftlock.v1.ForceReleaseHoldsRequest.holds:type_name -> raftlock.v1.MatchingHold
-	31, // 5: raftlock.v1.ForceReleaseHoldsResponse.holds:type_name -> raftlock.v1.MatchingHold
-	36, // 6: raftlock.v1.ListTenantSidecarsResponse.sidecars:type_name -> raftlock.v1.TenantSidecar
-	23, // 7: raftlock.v1.Admin.ForceRelease:input_type -> raftlock.v1.ForceReleaseRequest
-	27, // 8: raftlock.v1.Admin.FindHolds:input_type -> raftlock.v1.FindHoldsRequest
-	29, // 9: raftlock.v1.Admin.ForceReleaseHolds:input_type -> raftlock.v1.ForceReleaseHoldsRequest
-	0,  // 10: raftlock.v1.Admin.May:input_type -> raftlock.v1.MayRequest
-	32, // 11: raftlock.v1.Admin.ForgetFounder:input_type -> raftlock.v1.ForgetFounderRequest
-	9,  // 12: raftlock.v1.Admin.SetVoters:input_type -> raftlock.v1.SetVotersRequest
-	11, // 13: raftlock.v1.Admin.RemoveServer:input_type -> raftlock.v1.RemoveServerRequest
-	13, // 14: raftlock.v1.Admin.Drain:input_type -> raftlock.v1.DrainRequest
-	16, // 15: raftlock.v1.Admin.TransferLeader:input_type -> raftlock.v1.TransferLeaderRequest
-	18, // 16: raftlock.v1.Admin.FinishUpgrade:input_type -> raftlock.v1.FinishUpgradeRequest
-	20, // 17: raftlock.v1.Admin.SaveSnapshot:input_type -> raftlock.v1.SaveSnapshotRequest
-	22, // 18: raftlock.v1.Admin.RestoreSnapshot:input_type -> raftlock.v1.RestoreSnapshotRequest
-	2,  // 19: raftlock.v1.Admin.Recover:input_type -> raftlock.v1.RecoverRequest
-	5,  // 20: raftlock.v1.Admin.Follow:input_type -> raftlock.v1.FollowRequest
-	7,  // 21: raftlock.v1.Admin.Disown:input_type -> raftlock.v1.DisownRequest
-	34, // 22: raftlock.v1.Admin.ListTenantSidecars:input_type -> raftlock.v1.ListTenantSidecarsRequest
-	26, // 23: raftlock.v1.Admin.ForceRelease:output_type -> raftlock.v1.ForceReleaseResponse
-	28, // 24: raftlock.v1.Admin.FindHolds:output_type -> raftlock.v1.FindHoldsResponse
-	30, // 25: raftlock.v1.Admin.ForceReleaseHolds:output_type -> raftlock.v1.ForceReleaseHoldsResponse
-	1,  // 26: raftlock.v1.Admin.May:output_type -> raftlock.v1.MayResponse
-	33, // 27: raftlock.v1.Admin.ForgetFounder:output_type -> raftlock.v1.ForgetFounderResponse
-	10, // 28: raftlock.v1.Admin.SetVoters:output_type -> raftlock.v1.SetVotersResponse
-	12, // 29: raftlock.v1.Admin.RemoveServer:output_type -> raftlock.v1.RemoveServerResponse
-	14, // 30: raftlock.v1.Admin.Drain:output_type -> raftlock.v1.DrainResponse
-	17, // 31: raftlock.v1.Admin.TransferLeader:output_type -> raftlock.v1.TransferLeaderResponse
-	19, // 32: raftlock.v1.Admin.FinishUpgrade:output_type -> raftlock.v1.FinishUpgradeResponse
-	21, // 33: raftlock.v1.Admin.SaveSnapshot:output_type -> raftlock.v1.SaveSnapshotResponse
-	3,  // 34: raftlock.v1.Admin.RestoreSnapshot:output_type -> raftlock.v1.RecoverResponse
-	3,  // 35: raftlock.v1.Admin.Recover:output_type -> raftlock.v1.RecoverResponse
-	6,  // 36: raftlock.v1.Admin.Follow:output_type -> raftlock.v1.FollowResponse
-	8,  // 37: raftlock.v1.Admin.Disown:output_type -> raftlock.v1.DisownResponse
-	35, // 38: raftlock.v1.Admin.ListTenantSidecars:output_type -> raftlock.v1.ListTenantSidecarsResponse
-	23, // [23:39] is the sub-list for method output_type
-	7,  // [7:23] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	27, // 5: raftlock.v1.ForceReleaseHoldsRequest.filters:type_name -> raftlock.v1.FindHoldsRequest
+	31, // 6: raftlock.v1.ForceReleaseHoldsResponse.holds:type_name -> raftlock.v1.MatchingHold
+	36, // 7: raftlock.v1.ListTenantSidecarsResponse.sidecars:type_name -> raftlock.v1.TenantSidecar
+	23, // 8: raftlock.v1.Admin.ForceRelease:input_type -> raftlock.v1.ForceReleaseRequest
+	27, // 9: raftlock.v1.Admin.FindHolds:input_type -> raftlock.v1.FindHoldsRequest
+	29, // 10: raftlock.v1.Admin.ForceReleaseHolds:input_type -> raftlock.v1.ForceReleaseHoldsRequest
+	0,  // 11: raftlock.v1.Admin.May:input_type -> raftlock.v1.MayRequest
+	32, // 12: raftlock.v1.Admin.ForgetFounder:input_type -> raftlock.v1.ForgetFounderRequest
+	9,  // 13: raftlock.v1.Admin.SetVoters:input_type -> raftlock.v1.SetVotersRequest
+	11, // 14: raftlock.v1.Admin.RemoveServer:input_type -> raftlock.v1.RemoveServerRequest
+	13, // 15: raftlock.v1.Admin.Drain:input_type -> raftlock.v1.DrainRequest
+	16, // 16: raftlock.v1.Admin.TransferLeader:input_type -> raftlock.v1.TransferLeaderRequest
+	18, // 17: raftlock.v1.Admin.FinishUpgrade:input_type -> raftlock.v1.FinishUpgradeRequest
+	20, // 18: raftlock.v1.Admin.SaveSnapshot:input_type -> raftlock.v1.SaveSnapshotRequest
+	22, // 19: raftlock.v1.Admin.RestoreSnapshot:input_type -> raftlock.v1.RestoreSnapshotRequest
+	2,  // 20: raftlock.v1.Admin.Recover:input_type -> raftlock.v1.RecoverRequest
+	5,  // 21: raftlock.v1.Admin.Follow:input_type -> raftlock.v1.FollowRequest
+	7,  // 22: raftlock.v1.Admin.Disown:input_type -> raftlock.v1.DisownRequest
+	34, // 23: raftlock.v1.Admin.ListTenantSidecars:input_type -> raftlock.v1.ListTenantSidecarsRequest
+	26, // 24: raftlock.v1.Admin.ForceRelease:output_type -> raftlock.v1.ForceReleaseResponse
+	28, // 25: raftlock.v1.Admin.FindHolds:output_type -> raftlock.v1.FindHoldsResponse
+	30, // 26: raftlock.v1.Admin.ForceReleaseHolds:output_type -> raftlock.v1.ForceReleaseHoldsResponse
+	1,  // 27: raftlock.v1.Admin.May:output_type -> raftlock.v1.MayResponse
+	33, // 28: raftlock.v1.Admin.ForgetFounder:output_type -> raftlock.v1.ForgetFounderResponse
+	10, // 29: raftlock.v1.Admin.SetVoters:output_type -> raftlock.v1.SetVotersResponse
+	12, // 30: raftlock.v1.Admin.RemoveServer:output_type -> raftlock.v1.RemoveServerResponse
+	14, // 31: raftlock.v1.Admin.Drain:output_type -> raftlock.v1.DrainResponse
+	17, // 32: raftlock.v1.Admin.TransferLeader:output_type -> raftlock.v1.TransferLeaderResponse
+	19, // 33: raftlock.v1.Admin.FinishUpgrade:output_type -> raftlock.v1.FinishUpgradeResponse
+	21, // 34: raftlock.v1.Admin.SaveSnapshot:output_type -> raftlock.v1.SaveSnapshotResponse
+	3,  // 35: raftlock.v1.Admin.RestoreSnapshot:output_type -> raftlock.v1.RecoverResponse
+	3,  // 36: raftlock.v1.Admin.Recover:output_type -> raftlock.v1.RecoverResponse
+	6,  // 37: raftlock.v1.Admin.Follow:output_type -> raftlock.v1.FollowResponse
+	8,  // 38: raftlock.v1.Admin.Disown:output_type -> raftlock.v1.DisownResponse
+	35, // 39: raftlock.v1.Admin.ListTenantSidecars:output_type -> raftlock.v1.ListTenantSidecarsResponse
+	24, // [24:40] is the sub-list for method output_type
+	8,  // [8:24] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_api_raftlock_v1_admin_proto_init() }

@@ -92,7 +92,9 @@ func (m *matchingHolds) release(cmd *cobra.Command, how *raftlockv1.ForceRelease
 	var revoked []*raftlockv1.MatchingHold
 	for some := range slices.Chunk(holds, releasedAtOnce) {
 		if err := m.admin.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) error {
-			r, err := c.ForceReleaseHolds(ctx, &raftlockv1.ForceReleaseHoldsRequest{Holds: some, Now: m.now, Why: how.GetWhy()})
+			r, err := c.ForceReleaseHolds(ctx, &raftlockv1.ForceReleaseHoldsRequest{
+				Holds: some, Now: m.now, Why: how.GetWhy(), Filters: &m.req, Tenant: m.tenant,
+			})
 			revoked = append(revoked, r.GetHolds()...)
 			return err
 		}); err != nil {

@@ -112,14 +112,18 @@ class FollowResponse(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ...) -> None: ...
 
 class ForceReleaseHoldsRequest(_message.Message):
-    __slots__ = ["holds", "now", "why"]
+    __slots__ = ["filters", "holds", "now", "tenant", "why"]
+    FILTERS_FIELD_NUMBER: _ClassVar[int]
     HOLDS_FIELD_NUMBER: _ClassVar[int]
     NOW_FIELD_NUMBER: _ClassVar[int]
+    TENANT_FIELD_NUMBER: _ClassVar[int]
     WHY_FIELD_NUMBER: _ClassVar[int]
+    filters: FindHoldsRequest
     holds: _containers.RepeatedCompositeFieldContainer[MatchingHold]
     now: bool
+    tenant: str
     why: str
-    def __init__(self, holds: _Optional[_Iterable[_Union[MatchingHold, _Mapping]]] = ..., now: bool = ..., why: _Optional[str] = ...) -> None: ...
+    def __init__(self, holds: _Optional[_Iterable[_Union[MatchingHold, _Mapping]]] = ..., now: bool = ..., why: _Optional[str] = ..., filters: _Optional[_Union[FindHoldsRequest, _Mapping]] = ..., tenant: _Optional[str] = ...) -> None: ...
 
 class ForceReleaseHoldsResponse(_message.Message):
     __slots__ = ["holds"]
