@@ -35,8 +35,8 @@ var (
 	ErrNotFound = errors.New("not found")
 	// ErrInvalid: a value in the request is not allowed. Do not retry.
 	ErrInvalid = errors.New("invalid request")
-	// ErrQueueFull: too many requests are in progress, in this process or in the cluster.
-	// Nothing was done; retry later.
+	// ErrQueueFull: too many requests are in progress, in this process or in the cluster, or
+	// the agent is being drained. Nothing was done; retry later.
 	ErrQueueFull = errors.New("queue full")
 	// ErrNotWaiting: the cluster no longer knows this wait.
 	ErrNotWaiting = errors.New("not waiting")
@@ -150,6 +150,8 @@ func (e *Error) Error() string {
 	switch {
 	case strings.HasPrefix(e.Detail, text):
 		text = e.Detail // the detail already begins with the reason
+	case strings.HasPrefix(e.Detail, errortext.Drained):
+		text = e.Detail // no queue is full
 	case e.Detail != "":
 		text += ": " + e.Detail
 	}

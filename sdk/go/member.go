@@ -95,7 +95,7 @@ func (m *Member) awaitJoin(ctx context.Context) error {
 	case m.connected && isOutdated(m.downErr, m.reach):
 		cause = &errorThatAlsoMatches{error: cause, also: m.downErr}
 	default:
-		cause = fmt.Errorf("%w: %w", cause, m.downErr)
+		cause = fmt.Errorf("%w: %w%s", cause, m.downErr, deadSocketHint(m.downErr))
 	}
 	applied := AppliedUnknown
 	if m.stream == 0 {

@@ -18,6 +18,7 @@ import (
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/internal/backlog"
 	"github.com/raftlock/raftlock/internal/closing"
+	"github.com/raftlock/raftlock/internal/errortext"
 	"github.com/raftlock/raftlock/internal/resumes"
 	"github.com/raftlock/raftlock/sdk/go/internal/managed"
 )
@@ -285,11 +286,28 @@ func (s *Session) withConnectionErrorLocked(err error) error {
 	if s.agentIsBack() {
 		return &errorThatAlsoMatches{error: err, also: s.downErr}
 	}
-	hint := ""
-	if nobodyListens(s.downErr) {
+	if isAgentsAnswer(s.downErr) {
+		return fmt.Errorf("%w: %w", s.downErr, err)
+	}
+	hint := deadSocketHint(s.downErr)
+	if errors.Is(s.downErr, syscall.ENOENT) {
 		hint = " (is it running? If its socket has another path, set RAFTLOCK_SOCKET)"
 	}
 	return fmt.Errorf("no connection to %s%s: %w: %w", s.cfg.where(), hint, s.downErr, err)
+}
+
+// isAgentsAnswer reports whether a stream has ended because the agent has refused it, and has said why.
+func isAgentsAnswer(downErr error) bool {
+	refusal, ok := errors.AsType[*Error](downErr)
+	return ok && refusal.Detail != ""
+}
+
+// deadSocketHint explains a refused connection, in parentheses. For other errors it returns "".
+func deadSocketHint(dial error) string {
+	if errors.Is(dial, syscall.ECONNREFUSED) {
+		return " (" + errortext.DeadSocket + ")"
+	}
+	return ""
 }
 
 // agentIsBack reports whether downErr is out of date, although the session is not resumed yet.
@@ -505,8 +523,10 @@ func (s *Session) expiredError(l *Lock, now time.Duration) *Error {
 		err.Detail, err.cause = "", revokedCause(l.wanted, nil)
 	case late > s.ttls.low()/3: // watchDeadlines is long overdue
 		err.Detail += fmt.Sprintf(" while this process was paused for at least %v (the TTL is %v)", late.Truncate(time.Millisecond), s.ttls.current)
+	case s.phase != phaseReady && isAgentsAnswer(s.downErr) && !s.agentIsBack():
+		err.Detail += fmt.Sprintf(" while the agent refused to resume the session: %v", s.downErr)
 	case s.phase != phaseReady && s.downErr != nil && !s.agentIsBack():
-		err.Detail += " without a connection to " + s.cfg.where()
+		err.Detail += " without a connection to " + s.cfg.where() + deadSocketHint(s.downErr)
 	case s.reach == raftlockv1.Reason_REASON_NO_LEADER || s.reach == raftlockv1.Reason_REASON_NO_QUORUM:
 		err.Detail += fmt.Sprintf(" while the agent could reach %v", sentinel(s.reach))
 	case s.phase == phaseAttaching:

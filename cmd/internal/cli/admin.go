@@ -23,6 +23,7 @@ import (
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/errortext"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -151,7 +152,7 @@ func (a *admin) forceRelease(cmd *cobra.Command, appSocket string, req *raftlock
 		resp, err = raftlockv1.NewAdminClient(conn).ForceRelease(ctx, req)
 		return err
 	}
-	if a.denied() != nil {
+	if errors.Is(a.dialError(), fs.ErrPermission) {
 		by = &admin{socket: appSocket, timeout: a.timeout}
 		force = func(ctx context.Context, conn *grpc.ClientConn) (err error) {
 			resp, err = raftlockv1.NewRaftLockClient(conn).ForceRelease(ctx, req)
@@ -274,16 +275,13 @@ func connectTo(socket string) (*grpc.ClientConn, error) {
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDisableServiceConfig())
 }
 
-// denied returns an error if this user may not open the socket.
-func (a *admin) denied() error {
+// dialError returns why the socket cannot be opened, or nil.
+func (a *admin) dialError() error {
 	conn, err := net.Dial("unix", a.socket)
-	if errors.Is(err, fs.ErrPermission) {
-		return err
-	}
 	if err == nil {
 		_ = conn.Close()
 	}
-	return nil
+	return err
 }
 
 func (a *admin) explain(err error) error {
@@ -309,10 +307,15 @@ func (a *admin) explain(err error) error {
 				next = a.socket + " is not the admin socket: pass the agent's --admin-socket"
 			}
 		case codes.Unavailable:
-			if denied := a.denied(); denied != nil { // gRPC keeps only the text of a dial error
-				return &exitError{code: exitcode.Denied, err: fmt.Errorf("%w; run it as root (sudo)", denied)}
+			switch dial := a.dialError(); { // gRPC keeps only the text of a dial error
+			case errors.Is(dial, fs.ErrPermission):
+				return &exitError{code: exitcode.Denied, err: fmt.Errorf("%w; run it as root (sudo)", dial)}
+			case console.IsDeadSocket(a.socket, dial):
+				next = errortext.DeadSocket
+			default:
+				next = console.NoAdminHint(a.socket)
 			}
-			code, next = exitcode.NoAgent, console.NoAdminHint(a.socket)+socketHint(a.socket, err.Error())
+			code, next = exitcode.NoAgent, next+socketHint(a.socket, err.Error())
 		}
 	}
 	return &exitError{code: code, err: withAdvice(told, next)}

@@ -90,8 +90,14 @@ func (g *global) explain(err error) error {
 		// Only the agent sets Detail, so the agent is running and needs no hint about the socket.
 		return &exitError{code: exitcode.NotAcquired, err: fmt.Errorf("%w; check raftlock status, then try again", err)}
 	}
-	next := console.NoAgentHint(g.socket) + socketHint(g.socket, err.Error())
-	return &exitError{code: exitcode.NoAgent, err: fmt.Errorf("%w; %s", err, next)}
+	if strings.Contains(err.Error(), errortext.DeadSocket) { // the SDK has given the advice
+		return &exitError{code: exitcode.NoAgent, err: err}
+	}
+	next := console.NoAgentHint(g.socket)
+	if console.IsDeadSocket(g.socket, err) {
+		next = errortext.DeadSocket
+	}
+	return &exitError{code: exitcode.NoAgent, err: fmt.Errorf("%w; %s%s", err, next, socketHint(g.socket, err.Error()))}
 }
 
 func (g *global) adminSocketError(code int) error {

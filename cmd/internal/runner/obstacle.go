@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"sync"
 	"time"
 
@@ -128,7 +129,9 @@ func (w Waiting) obstacle(ctx context.Context) string {
 	nobody := "no agent answers on " + w.Socket()
 	// Dial first to detect a missing agent at once. The SDK client would retry until the timeout.
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", w.Socket())
-	if err != nil {
+	if console.IsDeadSocket(w.Socket(), err) {
+		return nobody + ": " + errortext.DeadSocket
+	} else if err != nil {
 		return nobody
 	}
 	if isReady(ctx, conn) {
@@ -149,7 +152,7 @@ func (w Waiting) obstacle(ctx context.Context) string {
 	case s.ClusterID == "":
 		return fmt.Sprintf("the agent is not ready yet: %s; see raftlock status", s.Doing)
 	case s.Draining:
-		return "this host's agent is being drained, and accepts no new locks"
+		return errortext.Drained
 	case s.Reach == "NO_QUORUM":
 		return "the agent reaches no quorum; see raftlock status"
 	case s.Reach == "NO_LEADER":
@@ -192,6 +195,8 @@ func (r *run) overdue(err error) error {
 		return errors.New(text + ": the agent reaches no quorum" + next)
 	case errors.Is(err, raftlock.ErrNoLeader):
 		return errors.New(text + ": the agent reaches no leader" + next)
+	case errors.Is(err, raftlock.ErrQueueFull) && strings.Contains(err.Error(), errortext.Drained):
+		return errors.New(text + ": " + errortext.Drained + next)
 	case errors.Is(err, raftlock.ErrQueueFull):
 		return errors.New(text + ": the agent accepts no new locks now, because it is being drained or is overloaded" + next)
 	}

@@ -46,6 +46,16 @@ export function rethrow(error: RaftLockError): never {
   throw error;
 }
 
+/** Returns the message for a connection that has failed with the error code `code`. */
+export function unreachable(path: string, code: string | undefined): string {
+  const why = `cannot reach the agent at ${path}: ${code}`;
+  if (code !== 'ECONNREFUSED') return why;
+  return (
+    `${why}; nobody listens on this socket file: the agent is down, or the file is an old one, ` +
+    'as in a container that mounts it instead of its directory'
+  );
+}
+
 /** Returns the message for a socket that this process may not open. */
 export function socketDenied(path: string): string {
   return (

@@ -1,7 +1,7 @@
 // Reads through the JSON API of docs/json.md, which the agent serves on the same socket.
 import http from 'node:http';
 import { text } from 'node:stream/consumers';
-import { CallSite, socketDenied } from './error.js';
+import { CallSite, socketDenied, unreachable } from './error.js';
 import type { WaitOptions } from './options.js';
 import { CLOSED, NO_ANSWER } from './session.js';
 import { traceContext } from './trace.js';
@@ -63,7 +63,7 @@ export async function get(
       const socketPath = path();
       const body = await send(socketPath, name, over.signal, onConnect).catch(({ code }: NodeJS.ErrnoException) => {
         if (code === 'EACCES') throw failure('DENIED', socketDenied(socketPath));
-        if (!over.signal.aborted) trouble = `cannot reach the agent at ${socketPath}: ${code}`;
+        if (!over.signal.aborted) trouble = unreachable(socketPath, code);
         return pause(RETRY_MS, over.signal);
       });
       if (body === undefined) continue;

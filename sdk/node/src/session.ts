@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import net from 'node:net';
 import { CLOCK_STEP_MS, clock, monotonic, suspended } from './clock.js';
-import { socketDenied } from './error.js';
+import { socketDenied, unreachable } from './error.js';
 import { defaultSocket } from './options.js';
 import type { Request } from './request.js';
 import { clearTimeout, PATIENCE_MS, setImmediate, setTimeout, within } from './wait.js';
@@ -173,7 +173,7 @@ export class Session {
     });
     socket.on('error', (error: NodeJS.ErrnoException) => {
       if (this.#socket !== socket) return;
-      this.trouble = `cannot reach the agent at ${path}: ${error.code}`;
+      this.trouble = unreachable(path, error.code);
       this.#dialFailed = error.syscall === 'connect';
       if (error.code === 'EACCES' && !this.#opened) this.#end('DENIED', socketDenied(path));
     });

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { linkSync, rmSync } from 'node:fs';
 import net from 'node:net';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
@@ -42,4 +44,16 @@ test('an agent that is back, and has not answered yet, is not called missing', a
   await assert.rejects(client.get('a', { timeoutMs: 100 }), /cannot reach the agent/);
   agent.listen(socket);
   await Promise.all(calls.map((call) => assert.rejects(call, /ms: the agent has not answered$/)));
+});
+
+test('an old socket file is explained', async (t) => {
+  const socket = `/tmp/raftlock-old-${process.pid}.sock`;
+  const agent = net.createServer().listen(`${socket}.new`);
+  await once(agent, 'listening');
+  linkSync(`${socket}.new`, socket); // like a mount, the link keeps the file
+  t.after(() => rmSync(socket));
+  await once(agent.close(), 'close');
+  await using client = new Client({ socket });
+  const calls = [client.lock('a', { timeoutMs: 1000 }), client.get('a', { timeoutMs: 1000 })];
+  await Promise.all(calls.map((call) => assert.rejects(call, /ECONNREFUSED; .* a container that mounts it/)));
 });

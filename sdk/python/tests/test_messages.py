@@ -1,11 +1,13 @@
 """Errors say which lock, who has it, and why it was lost."""
 
 import asyncio
+import signal
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from conftest import eventually
-from fake import SECOND, pb, story
+from fake import SECOND, FakeClient, pb, story
 
 import raftlock
 from raftlock._rpc import DEADLINE_EXCEEDED, UNAVAILABLE, RpcError
@@ -158,3 +160,45 @@ def test_a_read_does_not_blame_an_earlier_dial(monkeypatch: pytest.MonkeyPatch) 
     monkeypatch.setattr("raftlock._calls.call_once", fail)
     with story() as c, pytest.raises(raftlock.WaitTimeout, match="get 'a': no answer from the agent"):
         c.get("a")
+
+
+DRAINED = "this host's agent is being drained, and accepts no new locks; try again later, or on another host"
+
+
+@pytest.mark.parametrize(
+    ("detail", "said"), [(DRAINED, f"'a', {DRAINED}"), ("too many", "queue full: 'a', too many")]
+)
+def test_a_drain_is_not_called_a_full_queue(detail: str, said: str) -> None:
+    with story() as c:
+        c.agent.refuse["acquire"] = pb.Answer(reason=pb.REASON_QUEUE_FULL, detail=detail)
+        with pytest.raises(raftlock.QueueFullError) as refused:
+            c.try_lock("a")
+        assert str(refused.value) == said
+
+
+def test_an_agent_that_refuses_the_session_is_not_called_missing() -> None:
+    c = FakeClient()
+
+    def refuse(a: pb.Attached) -> None:
+        a.reason, a.detail, c.agent.attach = pb.REASON_QUEUE_FULL, DRAINED, refuse
+
+    c.agent.attach = refuse
+    with pytest.raises(raftlock.WaitTimeout, match=f": the agent refuses the session: {DRAINED}$"):
+        c.lock("a", timeout=10)
+    c.agent.away = True
+    with pytest.raises(raftlock.WaitTimeout, match=": no connection to the agent"):
+        c.lock("a", timeout=10)
+
+
+def test_an_old_socket_file_is_not_blamed_on_the_path(own_agent):
+    own_agent.stop(signal.SIGKILL)
+    with raftlock.Client(own_agent.socket) as client:
+
+        def is_explained(call: Callable[..., object]) -> bool:
+            with pytest.raises(raftlock.WaitTimeout) as late:
+                call("a", timeout=0.2)
+            assert "RAFTLOCK_SOCKET" not in str(late.value)
+            return "as in a container that mounts it" in str(late.value)
+
+        eventually(lambda: is_explained(client.lock))
+        eventually(lambda: is_explained(client.get))

@@ -100,6 +100,10 @@ class QueueFullError(RaftLockError):
 
     reason, text = "QUEUE_FULL", "queue full"
 
+    def __str__(self) -> str:
+        # An agent that is being drained gives this reason too, although no queue is full.
+        return self.detail if "agent is being drained" in self.detail else super().__str__()
+
 
 class NotWaitingError(RaftLockError):
     """The request is no longer in the lock's queue."""

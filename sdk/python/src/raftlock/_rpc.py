@@ -17,7 +17,7 @@ from typing import Any
 
 from raftlock._abort import Abort
 from raftlock._http2 import ProtocolError, Stream, StreamReset
-from raftlock._socket import SEND_FLAGS, connect, disconnect, send_with_pidfd
+from raftlock._socket import SEND_FLAGS, connect, disconnect, send_with_pidfd, why_not_connected
 
 SERVICE = "/raftlock.v1.RaftLock/"
 # The largest response is Reconciled, which lists every wait and held lock of a session.
@@ -73,7 +73,7 @@ class Rpc:
         except PermissionError:
             raise
         except OSError as err:
-            raise RpcError(UNAVAILABLE, err.strerror or str(err), unsent=True) from None
+            raise RpcError(UNAVAILABLE, why_not_connected(err), unsent=True) from None
         self._key = self._selector.register(self._socket, selectors.EVENT_READ)
         if method == "Session":
             first = self._http.data_to_send()

@@ -76,8 +76,8 @@ for _logger in "hpack.hpack", "hpack.table", "raftlock":
 
 
 def _with_hint(why: str) -> str:
-    """Add to a connection's error what to do if there is no socket, or if nobody listens on it."""
-    if why in (os.strerror(errno.ENOENT), os.strerror(errno.ECONNREFUSED)):
+    """Add to a connection's error what to do if there is no socket."""
+    if why == os.strerror(errno.ENOENT):
         return f"{why}; is it running? If its socket has another path, set RAFTLOCK_SOCKET"
     return why
 
@@ -245,7 +245,7 @@ class Session:
 
     def _run(self) -> None:
         pause = 0
-        warned = False  # whether the "no connection" warning was logged
+        warned = False  # whether the warning that the session is not open was logged
         try:
             while True:
                 with self.mutex:
@@ -256,10 +256,11 @@ class Session:
                     if self._has_ended():
                         return
                     pause = self.core.stream_closed(_with_hint(why), random.random())
-                    opened = self.core.opened.is_set()
+                    opened, refused = self.core.opened.is_set(), self.core.stream.refused
                 if not opened and not warned:
                     warned = True
-                    log_later(WARNING, "no connection to %s yet: %s", self._where, _with_hint(why))
+                    text = "%s refuses the session: %s" if refused else "no connection to %s yet: %s"
+                    log_later(WARNING, text, self._where, _with_hint(why))
                 log_later(DEBUG, "session stream broken: %s; reconnecting in %d ms", why, pause // 1_000_000)
         finally:
             with self.mutex:

@@ -74,6 +74,17 @@ def connect(path: str) -> socket.socket:
     return connection
 
 
+def why_not_connected(err: OSError) -> str:
+    """Return the text of an error of connect, and explain a socket that refuses connections."""
+    why = err.strerror or str(err)
+    if isinstance(err, ConnectionRefusedError):
+        why += (
+            "; nobody listens on this socket file: the agent is down, or the file is an old one,"
+            " as in a container that mounts it instead of its directory"
+        )
+    return why
+
+
 def send_with_pidfd(connection: socket.socket, first: bytes) -> int:
     """Send the first bytes of a connection with a pidfd of this process. Return how many were sent.
 

@@ -40,6 +40,7 @@ class Stream:
         self.number = 0  # the first stream has number 1
         self.why_down = ""  # why there is no stream
         self._dial_failed = False  # why_down is the error of a dial, and not of a stream
+        self.refused = False  # why_down is the agent's answer to Open or Resume
         # Whether the agent can reach a leader and a quorum, as last reported on this stream.
         self.reach: int = pb.REASON_UNSPECIFIED
         # The agent is 0.1.0: it supports only exclusive locks, and ignores other requests.
@@ -60,6 +61,7 @@ class Stream:
     def down(self, why: str) -> None:
         """Note why the stream has ended, or why the next one could not be opened."""
         self.why_down, self._dial_failed = why, self.phase is Phase.DOWN
+        self.refused = self.refusal is not None
         self.enter(Phase.DOWN)
 
     def enter(self, phase: Phase, *first: pb.SessionRequest) -> None:
@@ -93,6 +95,8 @@ class Stream:
             if self.reach in CLUSTER_UNAVAILABLE:
                 return doing
             return f"{doing}: no answer yet from {self._where}"
+        if self.refused and self.why_down:
+            return f"{doing}: {self._where} refuses the session: {self.why_down}"
         return f"{doing}: no connection to {self._where}: {self.why_down or 'no answer yet'}"
 
     def why_expired(self) -> str:

@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.io.ByteArrayOutputStream;
 import java.io.File;
 import java.io.IOException;
+import java.net.ConnectException;
 import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
 import java.nio.ByteBuffer;
@@ -64,6 +65,17 @@ final class Connection implements AutoCloseable {
     return !new File(HOST_SOCKET).exists() && new File(POD_SOCKET).exists()
         ? POD_SOCKET
         : HOST_SOCKET;
+  }
+
+  /** Returns the message for a connection that has failed. */
+  static String unreachable(String path, Exception failure) {
+    String why = "cannot reach the agent at " + path + ": " + failure.getMessage();
+    if (failure instanceof ConnectException) { // this is how Java reports ECONNREFUSED
+      why +=
+          "; nobody listens on this socket file: the agent is down, or the file is an old one, as"
+              + " in a container that mounts it instead of its directory";
+    }
+    return why;
   }
 
   /** Queues a message for {@link #flush}. */

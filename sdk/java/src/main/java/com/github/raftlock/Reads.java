@@ -53,7 +53,7 @@ final class Reads {
           default -> throw new RaftLockException(reason, subject + trouble);
         }
       } catch (IOException | InvalidPathException e) {
-        trouble = "cannot reach the agent at " + path + ": " + e.getMessage();
+        trouble = Connection.unreachable(path, e);
         if (e instanceof BindException) { // this is how Java reports EACCES
           throw new RaftLockException("DENIED", subject + trouble + Connection.DENIED_ADVICE);
         }

@@ -401,7 +401,7 @@ final class Session {
     try {
       connection = new Connection(path);
     } catch (IOException | InvalidPathException e) {
-      hangUp("cannot reach the agent at " + path + ": " + e.getMessage());
+      hangUp(Connection.unreachable(path, e));
       dialFailed = true;
       if (e instanceof BindException && !opened) { // this is how Java reports EACCES
         end("DENIED", trouble + Connection.DENIED_ADVICE);
@@ -543,7 +543,7 @@ final class Session {
       lines = connection.read();
     } catch (IOException e) {
       boolean explained = !trouble.isEmpty() && !trouble.equals(NO_ANSWER);
-      String broke = "cannot reach the agent at " + Connection.path(socket) + ": " + e.getMessage();
+      String broke = Connection.unreachable(Connection.path(socket), e);
       hangUp(explained ? trouble : broke);
       return;
     }

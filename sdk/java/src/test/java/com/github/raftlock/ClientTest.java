@@ -11,6 +11,7 @@ import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
 import java.nio.channels.ServerSocketChannel;
 import java.nio.channels.SocketChannel;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
@@ -36,6 +37,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.function.Executable;
+import org.junit.jupiter.api.io.TempDir;
 
 /** Needs an agent and the CLI: tests/clients runs it. tests/conformance covers the duties. */
 @Timeout(120)
@@ -373,6 +375,22 @@ class ClientTest {
       old.bind(UnixDomainSocketAddress.of(socket));
       threads.submit(() -> answerAsOldAgent(old));
       assertFails("UNSUPPORTED", "0.3.0", () -> lonely.lock("a"));
+    }
+  }
+
+  @Test
+  void anOldSocketFileIsExplained(@TempDir Path dir) throws Exception {
+    Path socket = dir.resolve("s");
+    try (ServerSocketChannel gone = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
+      gone.bind(UnixDomainSocketAddress.of(socket));
+    }
+    try (Client lonely = new Client(socket.toString(), HOUR)) {
+      LockOptions brief = new LockOptions().timeout(Duration.ofMillis(50));
+      String text;
+      do { // until the client has tried to connect
+        text = assertThrows(RaftLockException.class, () -> lonely.lock("a", brief)).getMessage();
+      } while (text.contains("the agent has not answered"));
+      assertTrue(text.contains("as in a container that mounts it"), text);
     }
   }
 
