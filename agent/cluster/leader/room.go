@@ -56,12 +56,20 @@ func (l *Leader) admitAddition(c *command.Command, s *fsm.State) *command.Result
 	}
 	if r.fullAt < 0 {
 		r.fullAt = size
-		l.log.Warn("refusing new locks: the voters' disks have no room for more", "state_bytes", size, "state_max_bytes", stateMax)
+		l.log.Warn("refusing new locks: too few voters have disk space for more", "state_bytes", size, "state_max_bytes", stateMax)
 	}
 	if !s.Adds(c) && (size < r.fullAt+max(r.fullAt/4, idsSlackMin) || !s.AddsRequestID(c)) {
 		return nil
 	}
-	return &command.Result{Code: command.Code_CODE_LIMIT, Detail: fmt.Sprintf(
-		"the cluster is full: its locks and sessions take %s, and the voters' disks have room for %s; "+
-			"release locks, or free disk space on the hosts that raftlock status names", typed.Size(size), typed.Size(stateMax))}
+	return &command.Result{Code: command.Code_CODE_LIMIT, Detail: fullText(size, stateMax)}
+}
+
+// fullText explains a refusal to the application. Without any room, it does not help to release locks.
+func fullText(size, stateMax int64) string {
+	const free = "free disk space on the hosts that raftlock status names"
+	if stateMax == 0 {
+		return "the cluster is full: too few voters have disk space; " + free
+	}
+	return fmt.Sprintf("the cluster is full: its locks and sessions take %s, and too few voters have room for more than %s; "+
+		"release locks, or %s", typed.Size(size), typed.Size(stateMax), free)
 }

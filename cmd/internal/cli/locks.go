@@ -108,6 +108,9 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 	for _, h := range l.HeldBy {
 		b.WriteString(ageAndPID(l, h))
 	}
+	for _, h := range l.HeldBy {
+		b.WriteString(plainLease(l, h))
+	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }
@@ -136,6 +139,21 @@ func ageAndPID(l raftlock.LockInfo, h raftlock.Holder) (lines string) {
 		lines += fmt.Sprintf("pid:      %d on %s%s\n", h.PID, plain(h.Agent), which)
 	}
 	return lines
+}
+
+// plainLease returns the line that says that a hold is plain, and how long it has left. It is empty for other holds.
+func plainLease(l raftlock.LockInfo, h raftlock.Holder) string {
+	if !l.Held || h.Session != "" || h.Agent != "" || h.Process == "gone" || isKept(l) {
+		return ""
+	}
+	line := "lease:    plain, so it outlives its process"
+	if h.LeaseLeft > 0 { // stale reads do not have it
+		line += fmt.Sprintf("; ends in %v unless renewed", max(h.LeaseLeft.Round(time.Second), time.Second))
+	}
+	if len(l.HeldBy) > 1 {
+		line += ", owner " + quoteName(h.Owner)
+	}
+	return line + "\n"
 }
 
 // printLong prints each lock as printLock does, with an empty line between two of them.

@@ -164,7 +164,7 @@ func summarize(s raftlock.Status) summary {
 	case health.Draining:
 		v.text = "no: this agent is being drained; raftlock admin drain --cancel ends that"
 	case health.Full:
-		v.text = "no: the voters' disks are full, so new locks are refused; release locks, or free disk space"
+		v.text = "no: " + fullText(s, v)
 	case health.Starting:
 		v.text = "degraded: starting: " + s.Starting
 		if detourtext.Is(s.Starting) {
@@ -186,6 +186,27 @@ func summarize(s raftlock.Status) summary {
 		v.text = "degraded: tenants: " + s.TenantsFault
 	}
 	return v
+}
+
+// fullText says why the cluster has no room for locks. One full disk is enough for that while another voter is missing.
+func fullText(s raftlock.Status, v summary) string {
+	cure := "release locks, or free disk space"
+	if s.StateMaxBytes != nil && *s.StateMaxBytes == 0 { // not even an empty state would fit
+		cure = "free disk space"
+	}
+	hasRoom := func(n raftlock.Node) bool { return n.Role == "voter" && !n.LowOnSpace }
+	if v.voters > 0 && !slices.ContainsFunc(s.Nodes, hasRoom) {
+		return "the voters' disks are full, so new locks are refused; " + cure
+	}
+	text := "too few voters have disk space"
+	if short := votersThat(s, func(n raftlock.Node) bool { return n.LowOnSpace }); short != "" { // a brief status names none
+		text += " (short of space: " + short
+		if len(v.gone) > 0 {
+			text += "; missing: " + strings.Join(v.gone, ", ")
+		}
+		text += ")"
+	}
+	return text + ", so new locks are refused; " + cure
 }
 
 // votersThat names the voters for which is returns true.
