@@ -78,7 +78,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	a.cfg.Consensus.ServerID = raft.ServerID(id)
 	boot := cfg.Bootstrap
-	boot.Name, boot.Address, boot.ServerID = cfg.Name, cfg.Address, id
+	boot.Name, boot.Address, boot.ServerID, boot.Joins = cfg.Name, cfg.Address, id, cfg.Joins
 	boot.View, boot.Store, boot.Ask, boot.Log, boot.Rand = cfg.Gossip, cfg.Store, cfg.Network, cfg.Log, cfg.Rand
 	if a.bootstrap, err = membership.New(boot); err != nil {
 		return nil, err
@@ -215,9 +215,8 @@ func (a *Agent) Doing() string {
 	if problem := a.problem.Load(); problem != nil {
 		return *problem
 	}
-	if duplicate := a.duplicates.Address(); duplicate != "" {
-		return "another agent runs on a copy of this data directory, at " + duplicate +
-			": stop one of them, and start it with an empty --data-dir and the other one in --join"
+	if duplicate := a.duplicates.Problem(); duplicate != "" {
+		return duplicate
 	}
 	if decide := a.recovery.Doing(); decide != "" {
 		return decide

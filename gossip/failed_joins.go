@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"strings"
+	"syscall"
 )
 
 // joinError is a failed attempt to join the agent at one address.
@@ -27,33 +29,58 @@ func simplifyJoinError(err error) error {
 
 // JoinProblem says why the last attempt to join a target failed, or returns "" if none did.
 func (p *Pool) JoinProblem() string {
-	failed := p.failedJoin()
+	t, failed := p.failedJoin()
 	if failed == nil {
 		return ""
 	}
 	if p.isForeign(failed) {
-		return fmt.Sprintf("the last join of %s failed (it does not belong to this cluster)", failed.at) // the log and ForeignTargets have the long text
+		return fmt.Sprintf("the last join of %s failed (it does not belong to this cluster)", t.describe(failed.at)) // the log and ForeignTargets have the long text
 	}
-	return fmt.Sprintf("the last join of %s failed (%s); %s", failed.at, failed, p.portHint(failed.at))
+	text := fmt.Sprintf("the last join of %s failed (%s)", t.describe(failed.at), failed)
+	if t.isName() {
+		text += "; check the addresses to which that name resolves"
+	}
+	if failed.at.Port() != p.usualPort() || !hostIsSilent(failed) {
+		text += "; " + p.portHint(failed.at)
+	}
+	return text
 }
 
-// failedJoin returns the error of a target whose last attempt failed, or nil. It prefers a target
-// that has refused this agent, and then one with an unusual port, because other hosts may just not have started yet.
-func (p *Pool) failedJoin() *joinError {
-	var unusual, usual *joinError
+// hostIsSilent reports whether nothing has answered at an address, so that nothing points to a wrong port.
+func hostIsSilent(err error) bool {
+	timeout, ok := errors.AsType[net.Error](err)
+	return ok && timeout.Timeout() || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
+}
+
+// isName reports whether the target is a host name, and not an IP address.
+func (t target) isName() bool {
+	_, err := netip.ParseAddr(t.host)
+	return err != nil
+}
+
+// describe returns an address of the target for a message, after the name that has resolved to it.
+func (t target) describe(at netip.AddrPort) string {
+	if t.isName() {
+		return t.host + " at " + at.String()
+	}
+	return at.String()
+}
+
+// failedJoin returns a target whose last attempt failed and its error, which is nil if there is none. It
+// prefers a target that has refused this agent, and then one with an unusual port, because other hosts may just not
+// have started yet.
+func (p *Pool) failedJoin() (found target, err *joinError) {
 	for _, t := range p.targets {
 		stored, _ := p.joinErrors.Load(t)
 		switch failed, _ := stored.(*joinError); {
 		case failed == nil:
 		case p.isForeign(failed):
-			return failed
-		case failed.at.Port() != p.usualPort():
-			unusual = cmp.Or(unusual, failed)
-		default:
-			usual = cmp.Or(usual, failed)
+			return t, failed
+		case err == nil, err.at.Port() == p.usualPort() && failed.at.Port() != p.usualPort():
+			found, err = t, failed
 		}
 	}
-	return cmp.Or(unusual, usual)
+	return found, err
 }
 
 // usualPort returns the port of a join target that names none.

@@ -1,9 +1,13 @@
 package gossip
 
 import (
+	"context"
 	"errors"
+	"net/netip"
+	"os"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -67,6 +71,38 @@ func TestAWrongKeyIsNotBlamedOnThePort(t *testing.T) {
 			time.Sleep(time.Second)
 			if got := pool.JoinProblem(); !strings.HasSuffix(got, "(it does not belong to this cluster)") {
 				t.Errorf("--join %s: got %q", join, got)
+			}
+		})
+	}
+}
+
+func TestFailedJoinNamesWhatTheUserWrote(t *testing.T) {
+	const failed, check = "the last join of locks.example at 10.0.0.2:7946 failed ", "; check the addresses to which that name resolves"
+	foreign := errors.New("another key")
+	for cause, want := range map[error]string{
+		syscall.EHOSTUNREACH:   failed + "(no route to host)" + check,
+		os.ErrDeadlineExceeded: failed + "(i/o timeout)" + check,
+		syscall.ECONNREFUSED:   failed + "(connection refused)" + check + "; --join takes the other agent's gossip port (7946 if you give none)",
+		foreign:                failed + "(it does not belong to this cluster)",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg, log := DefaultConfig(), new(journal)
+			cfg.Name, cfg.Incarnation, cfg.Bind, cfg.PeerAddress = "a", 42, "10.0.0.1", "10.0.0.1:7950"
+			cfg.Join, cfg.Log, cfg.ErrForeign = []string{"locks.example"}, log.logger(), foreign
+			pool, err := New(cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			pool.lookup = func(context.Context, string) ([]netip.Addr, error) {
+				return []netip.Addr{netip.MustParseAddr("10.0.0.2")}, nil
+			}
+			go newJoiner(pool, func(string) error { return cause }).run(t.Context())
+			time.Sleep(time.Second)
+			if got := pool.JoinProblem(); got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+			if n := log.count("level=WARN", "locks.example"); n != 1 {
+				t.Errorf("%v: %d warnings have the name, want 1", cause, n)
 			}
 		})
 	}

@@ -33,8 +33,8 @@ type foreignTargets struct {
 	known map[netip.AddrPort]foreignTarget
 }
 
-// note records the result of joining a target.
-func (s *foreignTargets) note(at netip.AddrPort, isForeign bool, err error) {
+// note records the result of joining one address of a target.
+func (s *foreignTargets) note(t target, at netip.AddrPort, isForeign bool, err error) {
 	if !isForeign {
 		if err == nil {
 			delete(s.known, at)
@@ -42,10 +42,11 @@ func (s *foreignTargets) note(at netip.AddrPort, isForeign bool, err error) {
 		return
 	}
 	now, known := time.Now(), s.known[at]
-	known.why, known.answered = at.String()+": "+err.Error(), now
+	known.why, known.answered = t.describe(at)+": "+err.Error(), now
 	if now.Sub(known.warned) >= foreignWarningInterval {
 		known.warned = now
-		s.log.Warn("a join target does not belong to this cluster", slog.String(key.Address, at.String()), slog.Any(key.Error, err))
+		s.log.Warn("a join target does not belong to this cluster",
+			slog.String(key.Address, at.String()), slog.Any(key.Error, err), slog.String("join", t.host))
 	}
 	s.known[at] = known
 }

@@ -115,7 +115,7 @@ func (j *joiner) follow(ctx context.Context, t target, random *rand.Rand) {
 // attempt joins a target's missing addresses, records the result, and returns the last error. unresolved is the
 // error of the lookup.
 func (j *joiner) attempt(ctx context.Context, t target, l targetAddresses, unresolved error, random *rand.Rand) error {
-	silence, failed := j.joinMissing(ctx, l.missing, random)
+	silence, failed := j.joinMissing(ctx, t, l.missing, random)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -150,9 +150,9 @@ func (j *joiner) resolveTarget(ctx context.Context, t target) (l targetAddresses
 	return l, err
 }
 
-// joinMissing joins the addresses in random order and returns the last error. silence is the last
+// joinMissing joins addresses of t in random order and returns the last error. silence is the last
 // error of an address that gave no answer at all.
-func (j *joiner) joinMissing(ctx context.Context, missing []netip.AddrPort, random *rand.Rand) (silence, err error) {
+func (j *joiner) joinMissing(ctx context.Context, t target, missing []netip.AddrPort, random *rand.Rand) (silence, err error) {
 	random.Shuffle(len(missing), func(a, b int) { missing[a], missing[b] = missing[b], missing[a] })
 	for _, at := range missing {
 		if ctx.Err() != nil || j.pool.view.Load().reachable[at] {
@@ -164,7 +164,7 @@ func (j *joiner) joinMissing(ctx context.Context, missing []netip.AddrPort, rand
 		}
 		isForeign := j.pool.isForeign(failed)
 		j.mu.Lock()
-		j.foreignTargets.note(at, isForeign, failed)
+		j.foreignTargets.note(t, at, isForeign, failed)
 		j.mu.Unlock()
 		if failed != nil && !isForeign && j.mayTryDefaultPort(ctx, at) {
 			failed = j.dial(netip.AddrPortFrom(at.Addr(), defaultPort).String())
@@ -225,6 +225,7 @@ func (j *joiner) warnUnreachable(err error) {
 	} else if problem := j.pool.JoinProblem(); problem != "" {
 		attrs = append(attrs, slog.String("hint", problem))
 	}
+	attrs = append(attrs, slog.Any("join", j.pool.cfg.Join))
 	j.pool.log.Warn("no --join address answers and no other agent is known: retrying", attrs...)
 }
 

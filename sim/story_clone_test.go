@@ -34,6 +34,9 @@ func TestStoryClonedVoter(t *testing.T) {
 			if !strings.Contains(s.Doing, "copy of this data directory") || !strings.Contains(s.Doing, other.Host.Addr()) {
 				c.Fatal("%s says %q of itself, and nothing of %s", one.Host.Name, s.Doing, other.Host.Addr())
 			}
+			if advice := map[*Member]string{m: "stop the other one", clone: "stop this one"}[one]; !strings.Contains(s.Doing, advice) {
+				c.Fatal("%s says %q, want %q", one.Host.Name, s.Doing, advice)
+			}
 		}
 		m.Host.PowerOff()
 		c.Wait(20*time.Second, "clone that goes on as the voter", func() bool {

@@ -41,3 +41,29 @@ func TestStatusNamesWrongSettings(t *testing.T) {
 	defer start(t, c)()
 	statusWith(t, c, "the last join of "+peerAddress+" failed (the port answers, but is not a gossip port)")
 }
+
+// An agent that could never start a cluster blames its --join while it finds nobody, and its setting only afterwards.
+func TestStatusOfAJoinerBeginsWithTheJoin(t *testing.T) {
+	for setting, change := range map[string]func(*Options){
+		"--role is forwarder":                func(o *Options) { o.Role = RoleForwarder },
+		"--initial does not name this agent": func(o *Options) { o.Initial = []string{"x", "y", "z"} },
+	} {
+		t.Run(setting, func(t *testing.T) {
+			o := alone(t)
+			o.Dev, o.Name, o.Expect, o.Join = false, "b", 3, []string{"localhost:1"}
+			change(&o)
+			stop := start(t, o)
+			if s := statusWith(t, o, "the last join of localhost at "); !strings.HasPrefix(s.Doing, "waiting for a cluster to join") {
+				t.Errorf("it says %q", s.Doing)
+			}
+			stop()
+
+			other := alone(t)
+			other.Dev, other.Expect = false, 3
+			o.Join = []string{startToJoin(t, other)}
+			defer start(t, o)()
+			statusWith(t, o, "waiting for a cluster: ")
+			statusWith(t, o, setting)
+		})
+	}
+}

@@ -45,6 +45,9 @@ func TestClonedMachine(t *testing.T) {
 			if host, _, _ := strings.Cut(other.args[9], ":"); !strings.Contains(st.Doing, "copy of this data directory") || !strings.Contains(st.Doing, host) {
 				return fmt.Errorf("it says %q", st.Doing)
 			}
+			if advice := map[*agent]string{original: "stop the other one", clone: "stop this one"}[one]; !strings.Contains(st.Doing, advice) {
+				return fmt.Errorf("it says %q, want %q", st.Doing, advice)
+			}
 			return nil
 		})
 	}

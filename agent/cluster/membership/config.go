@@ -112,6 +112,8 @@ type Config struct {
 	Store Store
 	Ask   Asker
 	Log   *slog.Logger
+	// Joins is true if the agent has join targets. It only changes what the agent says while it waits.
+	Joins bool
 	// ForeignTargets returns the join targets that answer, but do not belong to this cluster,
 	// because they have another key, or none. Each text names the target and the reason.
 	// complete is false until every target was tried once. ForeignTargets is called from any

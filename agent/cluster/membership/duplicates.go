@@ -37,7 +37,7 @@ const (
 	// viewTimeout is how long a starting voter waits for gossip, which may reveal a duplicate server
 	// id.
 	viewTimeout = time.Second
-	// duplicateAge is how long Address keeps reporting a duplicate agent after it was last seen.
+	// duplicateAge is how long Problem keeps reporting a duplicate agent after it was last seen.
 	duplicateAge = 3 * duplicateInterval
 	// duplicateLogInterval is the interval between log lines about a duplicate agent.
 	duplicateLogInterval = time.Minute
@@ -77,6 +77,7 @@ type Duplicates struct {
 	mu      sync.Mutex // guards the rest
 	address string     // where a duplicate was last seen
 	seen    time.Time  // when it was last seen
+	member  time.Time  // when it last answered that it runs a Raft server; zero if its last answer was no
 }
 
 // NewDuplicates makes a Duplicates. It starts nothing.
@@ -84,14 +85,44 @@ func NewDuplicates(cfg DuplicatesConfig) *Duplicates {
 	return &Duplicates{cfg: cfg, logged: rate.Sometimes{Interval: duplicateLogInterval}}
 }
 
-// Address returns where another agent with this server id was seen recently, or "".
-func (d *Duplicates) Address() string {
+// Problem says where another agent with this server id was seen recently, and what to do. Otherwise it returns "".
+func (d *Duplicates) Problem() string {
 	d.mu.Lock()
-	defer d.mu.Unlock()
-	if time.Since(d.seen) > duplicateAge {
+	address, seen := d.address, d.seen
+	d.mu.Unlock()
+	if time.Since(seen) > duplicateAge {
 		return ""
 	}
-	return d.address
+	return fmt.Sprintf("%v, at %s: %s", ErrDuplicate, address, d.advice())
+}
+
+// advice says which of the two data directories may be emptied. Only the agent that runs the Raft server has
+// the current log and votes, even if its host is the clone.
+func (d *Duplicates) advice() string {
+	this := d.cfg.Votes()
+	d.mu.Lock()
+	other := time.Since(d.member) <= duplicateAge
+	d.mu.Unlock()
+	switch {
+	case this && !other:
+		return "this agent is the working member, so keep its data; " +
+			"stop the other one, and start that with an empty --data-dir and this one in --join"
+	case other && !this:
+		return "the other agent is the working member, so keep its data; " +
+			"stop this one, and start it with an empty --data-dir and the other one in --join"
+	}
+	return "first find out which host is the clone; " +
+		"stop only its agent, and start that with an empty --data-dir and the original in --join"
+}
+
+// noteMember records whether the duplicate has answered that it runs a Raft server.
+func (d *Duplicates) noteMember(is bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.member = time.Time{}
+	if is {
+		d.member = time.Now()
+	}
 }
 
 // Heard handles another agent's check for duplicates, and records that agent if it has this
@@ -108,7 +139,7 @@ func (d *Duplicates) note(address string) {
 	d.address, d.seen = address, time.Now()
 	d.mu.Unlock()
 	d.logged.Do(func() {
-		d.cfg.Log.Error("two agents run on copies of one data directory: stop one of them, and start it with an empty --data-dir and the other one in --join",
+		d.cfg.Log.Error("two agents run on copies of one data directory: "+d.advice(),
 			key.Node, d.cfg.ServerID, "this", d.cfg.Address, "other", address)
 	})
 }
@@ -182,6 +213,7 @@ func (d *Duplicates) find(ctx context.Context, places []string, raft bool) (addr
 		cancel()
 		// The same incarnation means that this agent has reached itself at another address.
 		if err == nil && r.ServerId == d.cfg.ServerID && r.Incarnation != d.cfg.Incarnation {
+			d.noteMember(r.GetTerm().GetMember())
 			d.note(place)
 			if raft && !r.GetTerm().GetMember() {
 				continue
@@ -217,7 +249,7 @@ func (d *Duplicates) Watch(ctx context.Context) error {
 		// A forwarder with the same id does no harm, because it does not vote. Of two voters,
 		// one has to stop: the one with the higher incarnation.
 		if votes && d.cfg.Incarnation > incarnation {
-			return fmt.Errorf("%w, at %s: stop one of them, and start it with an empty --data-dir and the other one in --join", ErrDuplicate, address)
+			return fmt.Errorf("%w, at %s: delete nothing yet; start this agent again, and its status says which data to keep", ErrDuplicate, address)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -100,9 +101,19 @@ type choice struct {
 	wait   time.Duration
 }
 
+const waitingToJoin = "waiting for a cluster to join"
+
 // chooseMembers chooses the first voters: this agent and the others with the lowest
 // names.
 func (b *Bootstrap) chooseMembers(v snapshot, now time.Time) choice {
+	// An agent that only ever joins must not blame the setting that says so, while its join targets are the cause.
+	findsNobody := b.cfg.Joins && !slices.ContainsFunc(v.members, func(m Member) bool { return !b.isSelf(m) })
+	if findsNobody && b.cfg.Forwarder {
+		return choice{why: waitingToJoin, wait: warnInterval}
+	}
+	if findsNobody && !b.allowed(b.cfg.Name) {
+		return choice{why: waitingToJoin, detail: " (--initial does not name this agent, so it starts none)", of: b.misnamed(v), wait: warnInterval}
+	}
 	if b.cfg.Forwarder {
 		return choice{why: "waiting for a cluster: this agent may not vote, since its --role is forwarder", wait: warnInterval}
 	}
