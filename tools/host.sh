@@ -80,7 +80,8 @@ for check in "$@"; do
 		hash micromamba 2>/dev/null || fail "This needs micromamba: https://mamba.readthedocs.io/"
 		;;
 	qemu)
-		hash qemu-system-x86_64 busybox cpio 2>/dev/null || fail "This needs QEMU. On Debian: apt-get install qemu-system-x86 busybox-static cpio"
+		hash qemu-system-x86_64 qemu-system-aarch64 busybox cpio 2>/dev/null ||
+			fail "This needs QEMU. On Debian: apt-get install qemu-system-x86 qemu-system-arm busybox-static cpio"
 		;;
 	docker)
 		tools/host.sh root micromamba && tests/docker/host.sh check || exit 1

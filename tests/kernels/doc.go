@@ -3,5 +3,5 @@
 // on the host, in a PID namespace of its own, and under hidepid=2.
 //
 // "make kernel-test" checks that the imitation is true: it runs the same test without a filter
-// on a real older kernel, in QEMU (qemu.sh).
+// on a real older kernel, in QEMU (qemu.sh). It does so for amd64, and for arm64, whose programs no other test runs.
 package kernels

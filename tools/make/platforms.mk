@@ -39,5 +39,6 @@ macos-test: programs ## platforms: run tests/portable on a Mac
 	TMPDIR=/tmp $(GO) test -count=1 -timeout $(TEST_TIMEOUT) ./tests/portable
 
 .PHONY: kernel-test
-kernel-test: ## platforms: run tests/kernels on a real older kernel in QEMU: Debian's, or KERNEL=FILE
-	tests/kernels/qemu.sh $(KERNEL)
+kernel-test: ## platforms: run tests/kernels in QEMU: on Debian's kernels for amd64 and arm64, or on KERNEL=FILE for amd64
+	tests/kernels/qemu.sh amd64 $(KERNEL)
+	$(if $(KERNEL),,tests/kernels/qemu.sh arm64)
