@@ -33,7 +33,7 @@ func newConn(dial func(context.Context, string) (net.Conn, error), opts ...grpc.
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithChainUnaryInterceptor(propagate),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(messageBytesMax)),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(messageBytesMax), grpc.ForceCodecV2(codec{})),
 		// Use fixed window sizes. To estimate them, gRPC would send a ping for most messages and
 		// wait for its answer, which gains nothing on a Unix socket.
 		grpc.WithStaticStreamWindowSize(windowBytes),
