@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -16,8 +17,10 @@ const (
 	// A new connection costs both: before the answer to the first flight of TLS, and after the second flight.
 	costOfHello, costOfFinish = 650 * time.Microsecond, 600 * time.Microsecond
 	costOfQuestion            = 80 * time.Microsecond
-	costOfLink                = 400 * time.Microsecond // with its reconcile
+	costOfLink                = 400 * time.Microsecond
 	costOfHeartbeat           = 200 * time.Microsecond
+	// A session's reconcile costs the first, and the second for each lock that it names.
+	costOfReconcile, costOfNamedLock = 20 * time.Microsecond, 4 * time.Microsecond
 )
 
 // cpu serves an incarnation's work in the order of arrival. All work of a nil cpu is free.
@@ -113,6 +116,9 @@ func (c chargedLink) Recv() ([]*link.Up, error) {
 	for _, f := range frames {
 		if f.GetBeat() != nil {
 			c.cpu.work(costOfHeartbeat)
+		}
+		if page := command.PageOf(f.GetPropose().GetCommand()); page != nil {
+			c.cpu.work(costOfReconcile + time.Duration(len(page.Named))*costOfNamedLock)
 		}
 	}
 	return frames, err

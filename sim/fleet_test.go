@@ -20,12 +20,14 @@ type fleet struct {
 }
 
 // fleetStory runs f with a fleet at rest. RAFTLOCK_AGENTS and RAFTLOCK_CORES set its size, and that of a server.
+// RAFTLOCK_THIN_SESSIONS and RAFTLOCK_THIN_LOCKS set the sessions of a host, and the locks of a session.
 func fleetStory(t *testing.T, trip time.Duration, run int, f func(*fleet)) {
 	story(t, func(c *Cluster) {
 		c.waitStandbys()
 		time.Sleep(5 * time.Second) // the voters measure their distance
 		leader, _, others := c.settledLeader()
-		hosts, stop := c.addThinHosts(int(setting(t, "RAFTLOCK_AGENTS", 70)))
+		load := thinLoad{int(setting(t, "RAFTLOCK_THIN_SESSIONS", 1)), int(setting(t, "RAFTLOCK_THIN_LOCKS", 1))}
+		hosts, stop := c.addThinHosts(int(setting(t, "RAFTLOCK_AGENTS", 70)), load)
 		defer stop()
 		time.Sleep(time.Second + time.Duration(c.W.Rand(fmt.Sprint("fleet/", run)).Int64N(int64(time.Second))))
 		f(&fleet{c, leader, append(others, c.Candidates...), hosts})
@@ -39,12 +41,12 @@ func (m *Member) cpu() *cpu { return m.Host.network().inc.cpu }
 
 // fleetResult is what a fault has cost. handshakes counts those of all servers, divided by the hosts.
 type fleetResult struct {
-	last       time.Duration // until the last host that keeps its lock has renewed it
-	lost       int
+	last       time.Duration // until the last host that keeps its locks has renewed them
+	lost       int           // hosts that have lost a lock
 	handshakes float64
 }
 
-// measure causes a fault, and waits until each host has renewed its lock afterwards, or lost it.
+// measure causes a fault, and waits until each host has renewed its locks afterwards, or lost one.
 func (f *fleet) measure(fault func()) (r fleetResult) {
 	cpus := make(map[*cpu]bool)
 	for _, m := range f.Members() {
@@ -56,11 +58,11 @@ func (f *fleet) measure(fault func()) (r fleetResult) {
 	renewed := lease.HolderDeadline(f.W.Now()+time.Millisecond, outageTTL)
 	for waiting := slices.Clone(f.hosts); len(waiting) > 0; time.Sleep(20 * time.Millisecond) {
 		waiting = slices.DeleteFunc(waiting, func(h *thinHost) bool {
-			if h.holds() && h.host.True(h.lock.Load().Deadline()) > renewed {
-				r.last = f.W.Now() - began
-				return true
+			if l := h.lockThatEndsBy(renewed); l != nil {
+				return !l.Valid()
 			}
-			return !h.holds()
+			r.last = f.W.Now() - began
+			return true
 		})
 	}
 	for _, m := range f.Members() {
@@ -137,7 +139,7 @@ func measureFleet(t *testing.T, trip time.Duration, run int, fault func(*fleet))
 		f.W.tb.Logf("%d hosts: the last after %.2f s, %d lost, %.1f handshakes each", len(f.hosts), r.last.Seconds(), r.lost, r.handshakes)
 	})
 	if r.lost > 0 {
-		t.Errorf("%d locks were lost", r.lost)
+		t.Errorf("%d hosts lost locks", r.lost)
 	}
 	return r
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,18 +24,24 @@ import (
 )
 
 // thinHost is a forwarder of which thousands fit into a simulation. It has the program's router, gRPC client and
-// sessions, and one lock of the Go SDK. It has no port, disk or log, and no checker watches it.
+// sessions, and locks of the Go SDK. It has no port, disk or log, and no checker watches it.
 type thinHost struct {
 	*local.Half
 	host   *Host
 	router *route.Router
 	client atomic.Pointer[link.Client]
-	lock   atomic.Pointer[raftlock.Lock]
+	load   thinLoad
+
+	heldMu sync.Mutex // guards held
+	held   []*raftlock.Lock
 }
 
-// addThinHosts adds hosts that each hold a lock, and that have no connection but their link, as after a long rest.
+// thinLoad is how many sessions a thin host has, and how many locks each of them holds.
+type thinLoad struct{ sessions, locks int }
+
+// addThinHosts adds hosts that hold their locks, and that have no connection but their link, as after a long rest.
 // Call stop before the story ends.
-func (c *Cluster) addThinHosts(n int) (hosts []*thinHost, stop func()) {
+func (c *Cluster) addThinHosts(n int, load thinLoad) (hosts []*thinHost, stop func()) {
 	c.Checks.blind()
 	view := &thinView{}
 	for _, m := range c.Members() {
@@ -50,12 +57,12 @@ func (c *Cluster) addThinHosts(n int) (hosts []*thinHost, stop func()) {
 	c.Pool.mu.Unlock()
 	var running sync.WaitGroup
 	for _, m := range thin {
-		h := &thinHost{host: c.W.AddHost(m.Name)}
+		h := &thinHost{host: c.W.AddHost(m.Name), load: load}
 		h.start(view, &running)
 		hosts = append(hosts, h)
 		time.Sleep(max(outageTTL/9/time.Duration(n), thinJoinEvery)) // this spreads the heartbeats too
 	}
-	c.Wait(time.Minute, "lock on each thin host", func() bool { return count(hosts, (*thinHost).holds) == n })
+	c.Wait(time.Minute, "locks on each thin host", func() bool { return count(hosts, (*thinHost).holds) == n })
 	for _, h := range hosts {
 		h.newClient()
 	}
@@ -97,7 +104,9 @@ func (h *thinHost) start(view *thinView, running *sync.WaitGroup) {
 	})
 	running.Go(func() { h.Run(ctx) })
 	running.Go(func() { _ = h.router.Run(ctx) })
-	running.Go(func() { h.hold(ctx, running) })
+	for i := range h.load.sessions {
+		running.Go(func() { h.hold(ctx, running, fmt.Sprint(name, "/", i, "/")) })
+	}
 }
 
 // newClient makes the host forget its pooled connections. Its link goes on in the old client.
@@ -108,8 +117,8 @@ func (h *thinHost) newClient() {
 	h.client.Store(client)
 }
 
-// hold takes the host's lock, and keeps it until ctx ends.
-func (h *thinHost) hold(ctx context.Context, running *sync.WaitGroup) {
+// hold opens a session, takes its locks, and keeps them until ctx ends.
+func (h *thinHost) hold(ctx context.Context, running *sync.WaitGroup, prefix string) {
 	for h.Reach() != api.Reason_REASON_OK && ctx.Err() == nil {
 		time.Sleep(50 * time.Millisecond)
 	}
@@ -128,16 +137,37 @@ func (h *thinHost) hold(ctx context.Context, running *sync.WaitGroup) {
 	if err != nil {
 		return
 	}
-	if l, err := s.Lock(ctx, h.host.Name); err == nil {
-		h.lock.Store(l)
+	for i := range h.load.locks {
+		running.Go(func() {
+			if l, err := s.Lock(ctx, fmt.Sprint(prefix, i)); err == nil {
+				h.heldMu.Lock()
+				defer h.heldMu.Unlock()
+				h.held = append(h.held, l)
+			}
+		})
 	}
 	<-ctx.Done()
 	_ = s.Close(ctx) // the host is off
 }
 
+// holds reports whether the host has all its locks.
 func (h *thinHost) holds() bool {
-	l := h.lock.Load()
-	return l != nil && l.Valid()
+	h.heldMu.Lock()
+	defer h.heldMu.Unlock()
+	lost := func(l *raftlock.Lock) bool { return !l.Valid() }
+	return len(h.held) == h.load.sessions*h.load.locks && !slices.ContainsFunc(h.held, lost)
+}
+
+// lockThatEndsBy returns a lock that is lost, or does not last beyond the world's time t. It returns nil if there is none.
+func (h *thinHost) lockThatEndsBy(t time.Duration) *raftlock.Lock {
+	h.heldMu.Lock()
+	defer h.heldMu.Unlock()
+	for _, l := range h.held {
+		if !l.Valid() || h.host.True(l.Deadline()) <= t {
+			return l
+		}
+	}
+	return nil
 }
 
 type thinNetwork struct {
