@@ -233,16 +233,16 @@ func refusal(credentials []credential) error {
 	if len(credentials) == 0 {
 		return foreignError("the peer requires a key, and this agent has none: copy the key file to this host, and start this agent with --key-file" + unlessForeign)
 	}
+	own, now := choose(credentials, []string{certificateProtocol}), time.Now()
+	if invalid := own.invalidAt(now); invalid != nil {
+		return validityErrorOf("this agent's", own.chain[0], invalid, now)
+	}
 	return foreignError("the peer does not accept " + describe(protocolsOf(credentials)) + ": " + remedy(credentials))
 }
 
 func remedy(credentials []credential) string {
-	certificate := choose(credentials, []string{certificateProtocol})
-	if certificate == nil {
+	if choose(credentials, []string{certificateProtocol}) == nil {
 		return "copy the same key file to both hosts" + unlessForeign
-	}
-	if end := certificate.own.Leaf.NotAfter; time.Now().After(end) {
-		return "this agent's certificate expired at " + end.Format(time.RFC3339) + ": renew it"
 	}
 	return "see the log of the other host; to change the CA, first put both CAs into --tls-ca on all hosts; " +
 		"--tls-accept-key accepts agents without a certificate" + ifForeign

@@ -25,6 +25,8 @@ type credential struct {
 	// check verifies the peer's certificate chain as of the time at. A zero time skips the check of
 	// validity dates.
 	check func(chain []*x509.Certificate, at time.Time) error
+	// chain is own in parsed form, and roots has the accepted CAs. Both are nil for a key.
+	chain, roots []*x509.Certificate
 }
 
 const (
@@ -54,14 +56,15 @@ func keyCredential(id string, pair ed25519.PrivateKey) credential {
 
 // certificateCredential makes the credential of the PEM files --tls-cert, --tls-key and
 // --tls-ca. An expired certificate is no error: it can be renewed while the agent runs.
-func certificateCredential(files []string, peerName string) (*credential, error) {
+func certificateCredential(files []string, cfg Config) (*credential, error) {
+	peerName := cfg.PeerName
 	own, err := keyPair(files[0], files[1])
 	if err != nil {
-		return nil, fmt.Errorf("--tls-cert or --tls-key: %w", err)
+		return nil, fmt.Errorf("--tls-cert or --tls-key: %s and %s are not a certificate and its key: %w", cfg.Cert, cfg.CertKey, err)
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM([]byte(typed.Text(files[2]))) {
-		return nil, errors.New("--tls-ca: the file has no certificate")
+		return nil, fmt.Errorf("--tls-ca: the file has no certificate: %s", cfg.CA)
 	}
 	verifyAt := func(chain []*x509.Certificate, at time.Time) error {
 		options := x509.VerifyOptions{
@@ -93,21 +96,29 @@ func certificateCredential(files []string, peerName string) (*credential, error)
 	for _, der := range own.Certificate {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
-			return nil, fmt.Errorf("--tls-cert: %w", err)
+			return nil, fmt.Errorf("--tls-cert: %s: %w", cfg.Cert, err)
 		}
 		chain = append(chain, c)
 	}
 	if err := verify(chain, time.Time{}); err != nil {
-		return nil, fmt.Errorf("--tls-cert: other agents would refuse this certificate: %w", err)
+		return nil, fmt.Errorf("--tls-cert: other agents would refuse this certificate: %s, checked against %s: %w",
+			cfg.Cert, cfg.CA, err)
 	}
+	parsedRoots := certificatesIn(files[2])
 	return &credential{
 		protocol: certificateProtocol,
 		own:      &own,
+		chain:    chain,
+		roots:    parsedRoots,
 		check: func(chain []*x509.Certificate, at time.Time) error {
-			if err := verify(chain, at); err != nil {
-				return foreignError("the peer's certificate is refused: " + err.Error())
+			err := verify(chain, at)
+			if err == nil {
+				return nil
 			}
-			return nil
+			if invalid := firstInvalid(chain, parsedRoots, at); invalid != nil && verify(chain, time.Time{}) == nil {
+				return validityErrorOf("the peer's", chain[0], invalid, at)
+			}
+			return foreignError("the peer's certificate is refused: " + err.Error())
 		},
 	}, nil
 }

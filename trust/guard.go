@@ -69,6 +69,8 @@ type Guard struct {
 	certificate *credential // nil: this agent has none
 	changed     chan struct{}
 	connections map[*provedConn]struct{}
+	// keysErr and certificateErr say why the newest files were not loaded.
+	keysErr, certificateErr error
 }
 
 // Open reads the files. Its error has one line for each problem, beginning with the flag to fix.
@@ -98,26 +100,37 @@ func Open(c Config) (*Guard, error) {
 // Run reads the files again when they change, until ctx ends. Then it returns nil. If a file is
 // unreadable or invalid, Run logs the error and keeps the previous keys.
 func (g *Guard) Run(ctx context.Context) error {
-	reload := func(load func([]string, error) error, warnings func() []string) func([]string, error) {
+	reload := func(load func([]string, error) error, warnings func() []string, failure *error) func([]string, error) {
 		return func(contents []string, err error) {
 			logWarnings(g.log, warnings())
-			if err := load(contents, err); err != nil {
+			if err = load(contents, err); err != nil {
 				g.log.Error("cannot reload the key file or certificates: keeping the previous ones", key.Error, err)
 			}
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			*failure = err
 		}
 	}
 	var running sync.WaitGroup
 	if g.keyFile != nil {
-		running.Go(func() { filewatch.Run(ctx, g.keyFile, reload(g.loadKeys, g.config.keyWarnings), g.config.KeyFile) })
+		changed := reload(g.loadKeys, g.config.keyWarnings, &g.keysErr)
+		running.Go(func() { filewatch.Run(ctx, g.keyFile, changed, g.config.KeyFile) })
 	}
 	if g.certificateFiles != nil {
-		running.Go(func() {
-			filewatch.Run(ctx, g.certificateFiles, reload(g.loadCertificate, g.config.certificateWarnings), g.config.Cert, g.config.CertKey, g.config.CA)
-		})
+		changed := reload(g.loadCertificate, g.config.certificateWarnings, &g.certificateErr)
+		running.Go(func() { filewatch.Run(ctx, g.certificateFiles, changed, g.config.Cert, g.config.CertKey, g.config.CA) })
 	}
 	<-ctx.Done()
 	running.Wait()
 	return nil
+}
+
+// ReloadErrors returns why Run could not load the newest key file, and the newest certificate files. Open would fail
+// with the same errors.
+func (g *Guard) ReloadErrors() (keys, certificate error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.keysErr, g.certificateErr
 }
 
 // loadKeys applies the key file's contents. If err is not nil or the contents are invalid, it changes
@@ -155,7 +168,7 @@ func (g *Guard) loadCertificate(contents []string, err error) error {
 	if err != nil {
 		return fmt.Errorf("--tls-cert, --tls-key or --tls-ca: %w", err)
 	}
-	certificate, err := certificateCredential(contents, g.config.PeerName)
+	certificate, err := certificateCredential(contents, g.config)
 	if err != nil {
 		return err
 	}

@@ -17,9 +17,10 @@ type Security struct {
 	Keys []string
 	// Plaintext is true if this agent also accepts peers without a key.
 	Plaintext bool
-	// Expires is when its certificate expires, or zero without one. Renew is true if that is soon.
-	Expires time.Time
-	Renew   bool
+	// Expires is when its certificate expires, or zero without one. Renew is true if that is soon or
+	// past, and Expired if it is past.
+	Expires        time.Time
+	Renew, Expired bool
 	// ForeignTargets lists the join targets that are reachable but fail authentication, each with the
 	// reason.
 	ForeignTargets []string
@@ -68,7 +69,11 @@ func withUnseen(seen []Seen, nodes []*api.Node) []Seen {
 // renew a certificate. Each element is a sentence.
 func nextKeySteps(s Security, seen []Seen, hasQuorum bool) (steps []string) {
 	if s.Renew {
-		steps = append(steps, fmt.Sprintf("this agent's certificate expires at %s: renew it", s.Expires.UTC().Format(time.DateTime+" MST")))
+		verb := "expires"
+		if s.Expired {
+			verb = "expired"
+		}
+		steps = append(steps, fmt.Sprintf("this agent's certificate %s at %s: renew it", verb, s.Expires.UTC().Format(time.DateTime+" MST")))
 	}
 	newest := newestKey(s.Keys, seen)
 	if newest == "" {

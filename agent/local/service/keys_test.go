@@ -44,6 +44,8 @@ func TestKeys(t *testing.T) {
 			[]string{"all 2 agents have " + old + ": the line of " + fresh + " can be taken out"}},
 		{"a certificate that must be renewed", Security{Keys: []string{old}, Expires: expires, Renew: true}, "a old", []string{old},
 			[]string{"this agent's certificate expires at 2027-01-15 08:00:00 UTC: renew it"}},
+		{"a certificate that has expired", Security{Keys: []string{old}, Expires: expires, Renew: true, Expired: true}, "a old", []string{old},
+			[]string{"this agent's certificate expired at 2027-01-15 08:00:00 UTC: renew it"}},
 		{"a voter with another key", Security{Keys: []string{old}, ForeignTargets: []string{"10.0.0.2:7946: the peer does not accept key " + old}}, "a old; b- old", []string{old},
 			[]string{"no connection to 10.0.0.2:7946: the peer does not accept key " + old}},
 		{"many with another key", Security{Keys: []string{old}, ForeignTargets: []string{"10.0.0.2:7946: why", "10.0.0.3:7946: why", "10.0.0.4:7946: why"}}, "a old", []string{old},

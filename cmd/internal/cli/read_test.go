@@ -181,9 +181,12 @@ func TestStatus(t *testing.T) {
 		}, 0, []string{"1 wait\nkeys:     0a9b8c7d on all agents; 1f2e3d4c missing on n2, n3\noutlook:  1f2e3d4c is missing on"}, 0},
 		{"from plaintext to a key, with a certificate", func(s *raftlockv1.StatusResponse) {
 			s.Plaintext, s.Keys = true, []*raftlockv1.Key{{Id: "0a9b8c7d", Missing: strings.Split("n1 n2 n3 n4 n5 n6 n7", " ")}}
-			s.CertificateExpiresUnixNanos = 1_800_000_000e9
+			s.CertificateExpiresUnixNanos = 8_000_000_000e9
 		}, 0, []string{"keys:     0a9b8c7d missing on n1, n2, n3, n4, n5 and 2 more; agents without a key are accepted too\n" +
-			"tls:      this agent's certificate expires at 2027-01-15 08:00:00 UTC\n"}, 0},
+			"tls:      this agent's certificate expires at 2223-07-06 14:13:20 UTC\n"}, 0},
+		{"an expired certificate", func(s *raftlockv1.StatusResponse) {
+			s.CertificateExpiresUnixNanos = 1_000_000_000e9
+		}, 0, []string{"tls:      this agent's certificate expired at 2001-09-09 01:46:40 UTC\n"}, 0},
 		{"plaintext between hosts", func(s *raftlockv1.StatusResponse) {
 			s.Plaintext, s.Nodes[0].Address = true, "10.0.0.1:7950"
 		}, 0, []string{"keys:     none: everybody who reaches"}, 0},

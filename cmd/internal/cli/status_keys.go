@@ -36,9 +36,19 @@ func security(s raftlock.Status) string {
 		fmt.Fprintf(&b, "keys:     %s\n", plain(strings.Join(keys, "; ")))
 	}
 	if at := s.CertificateExpires; !at.IsZero() {
-		fmt.Fprintf(&b, "tls:      this agent's certificate expires at %s\n", at.UTC().Format(time.DateTime+" MST"))
+		verb := "expires"
+		if certificateExpired(s) {
+			verb = "expired"
+		}
+		fmt.Fprintf(&b, "tls:      this agent's certificate %s at %s\n", verb, at.UTC().Format(time.DateTime+" MST"))
 	}
 	return b.String()
+}
+
+// certificateExpired reports whether the agent has a certificate that has expired. The agent runs on this host, and
+// so has the same clock.
+func certificateExpired(s raftlock.Status) bool {
+	return !s.CertificateExpires.IsZero() && time.Now().After(s.CertificateExpires)
 }
 
 // onKnownAgents says who has a key that nobody is known to lack. Agents without a common key do not gossip, so

@@ -1,0 +1,99 @@
+package trust
+
+import (
+	"bytes"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftlock/raftlock/internal/typed"
+)
+
+// validityError says that a handshake failed because a certificate has expired, or is not valid yet. It matches
+// ErrForeign in errors.Is, because the agent cannot rule out another cluster.
+type validityError string
+
+func (s validityError) Error() string        { return string(s) }
+func (s validityError) Is(target error) bool { return target == ErrForeign }
+
+// OutsideValidity tells package gossip that the peer may well belong to this cluster.
+func (validityError) OutsideValidity() {}
+
+// CheckValidity returns an error if other agents would now refuse this agent's certificate, because it or one of
+// its CAs has expired or is not valid yet. The error names the file and the cure.
+func (g *Guard) CheckValidity() error {
+	g.mu.Lock()
+	own := g.certificate
+	g.mu.Unlock()
+	now := time.Now()
+	invalid := own.invalidAt(now)
+	switch {
+	case invalid == nil:
+		return nil
+	case invalid == own.chain[0]:
+		return fmt.Errorf("--tls-cert %s: the certificate %s", g.config.Cert, validityProblem(invalid, now))
+	case slices.Contains(own.chain, invalid):
+		return fmt.Errorf("--tls-cert %s: the CA %q in it %s", g.config.Cert, invalid.Subject, validityProblem(invalid, now))
+	}
+	return fmt.Errorf("--tls-ca %s: the CA %q %s", g.config.CA, invalid.Subject, validityProblem(invalid, now))
+}
+
+// invalidAt returns the certificate for whose dates a handshake would refuse this agent, or nil. c may be nil.
+func (c *credential) invalidAt(at time.Time) *x509.Certificate {
+	if c == nil {
+		return nil
+	}
+	// The dates are compared first, because that is cheap. The handshake's own check has the last word: an expired
+	// CA may have a renewed twin.
+	invalid := firstInvalid(c.chain, c.roots, at)
+	if invalid == nil || c.check(c.chain, at) == nil {
+		return nil
+	}
+	return invalid
+}
+
+// firstInvalid returns the first certificate that is not valid at a time, among a chain and the roots that may have
+// issued it. It returns nil if all are valid.
+func firstInvalid(chain, roots []*x509.Certificate, at time.Time) *x509.Certificate {
+	invalid := func(c *x509.Certificate) bool { return at.Before(c.NotBefore) || at.After(c.NotAfter) }
+	if i := slices.IndexFunc(chain, invalid); i >= 0 {
+		return chain[i]
+	}
+	for _, root := range roots {
+		issued := func(c *x509.Certificate) bool { return bytes.Equal(c.RawIssuer, root.RawSubject) }
+		if invalid(root) && slices.ContainsFunc(chain, issued) {
+			return root
+		}
+	}
+	return nil
+}
+
+// validityProblem completes a sentence about a certificate that is not valid at a time.
+func validityProblem(c *x509.Certificate, at time.Time) string {
+	const layout = time.DateTime + " MST"
+	if at.Before(c.NotBefore) {
+		return "is not valid before " + c.NotBefore.UTC().Format(layout) + ": check the clocks, or replace it"
+	}
+	return "expired at " + c.NotAfter.UTC().Format(layout) + ": renew it"
+}
+
+// validityErrorOf returns the error of a handshake that failed for the dates of invalid. That is leaf or one of
+// its CAs. whose is "this agent's" or "the peer's".
+func validityErrorOf(whose string, leaf, invalid *x509.Certificate, at time.Time) error {
+	if invalid == leaf {
+		return validityError(whose + " certificate " + validityProblem(invalid, at))
+	}
+	return validityError("a CA of " + whose + " certificate " + validityProblem(invalid, at))
+}
+
+// certificatesIn returns the certificates of a PEM file, without those that cannot be parsed.
+func certificatesIn(file string) (found []*x509.Certificate) {
+	for block, rest := pem.Decode([]byte(typed.Text(file))); block != nil; block, rest = pem.Decode(rest) {
+		if c, err := x509.ParseCertificate(block.Bytes); err == nil {
+			found = append(found, c)
+		}
+	}
+	return found
+}
