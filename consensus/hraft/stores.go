@@ -36,6 +36,7 @@ type Stores struct {
 	bolt    *raftboltdb.BoltStore // nil if the stores are in memory
 	dir     string                // empty if the stores are in memory
 	opened  os.FileInfo           // dir when it was opened
+	needed  *neededFiles          // nil if the stores are in memory
 }
 
 // WithJournal returns stores that support a journal of 2*half bytes on disk. An existing journal is
@@ -64,7 +65,11 @@ func (s *Stores) UseJournal() error {
 			return fmt.Errorf("%s was deleted or replaced while the agent ran", s.dir)
 		}
 	}
-	return s.journal.start()
+	err := s.journal.start()
+	if err == nil && s.needed != nil {
+		s.needed.noteJournal(s.dir)
+	}
+	return err
 }
 
 // OpenStores opens the stores in dir. It creates dir and the stores if they do not exist,
@@ -89,12 +94,20 @@ func OpenStores(dir string, log *slog.Logger) (*Stores, error) {
 	if err := removeUnfinished(dir); err != nil {
 		log.Warn("an unfinished snapshot cannot be deleted", key.Error, err)
 	}
-	s, err := Stores{Logs: bolt, Stable: bolt, bolt: bolt, dir: dir, opened: opened}.WithJournal(journalDir(dir), journalHalf)
+	needed := &neededFiles{db: openFile(filepath.Join(dir, "raft.db"))}
+	s, err := Stores{Logs: bolt, Stable: bolt, bolt: bolt, dir: dir, opened: opened, needed: needed}.
+		WithJournal(journalDir(dir), journalHalf)
+	if err == nil && s.journal.started() {
+		needed.noteJournal(dir)
+	}
 	if err == nil {
 		s.Snapshots, err = raft.NewFileSnapshotStoreWithLogger(dir, snapshotsRetained, newLogger(log.With(key.Component, "raft")))
 	}
 	if err == nil {
 		s.Snapshots, err = readSnapshots(snapshots, s.Snapshots, s.Logs, log)
+	}
+	if err == nil {
+		s.Snapshots, err = needed.noteSnapshots(snapshots, s.Snapshots)
 	}
 	if err == nil {
 		returnToJournal(dir)
