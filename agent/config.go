@@ -114,6 +114,10 @@ type Config struct {
 	UDPProblem    func() string
 	NameOfStopped func(serverID string) string
 	Addressing    Addressing
+	// RestartProblem says why the agent would not come back from a restart. CertificateProblem says why the dates of
+	// its certificate keep it from connecting to other agents. Each may be nil, must be quick, and returns "" if
+	// nothing is wrong.
+	RestartProblem, CertificateProblem func() string
 
 	// TracerProvider creates the spans of requests and commits. If it is nil, this agent creates no
 	// spans, but still propagates trace contexts.

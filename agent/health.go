@@ -11,6 +11,9 @@ import (
 // survivorAfter is how long a restarted member must run without a quorum before it counts as started.
 const survivorAfter = 30 * time.Second
 
+// ClearProblem ends what ReportProblem has reported.
+func (a *Agent) ClearProblem() { a.problem.Store(nil) }
+
 // OwnStatus returns the part of the status that this agent knows without asking another. It takes an
 // answered heartbeat as proof of a quorum.
 func (a *Agent) OwnStatus() *api.StatusResponse {

@@ -44,7 +44,7 @@ func (a *Agent) observed() telemetry.State {
 			telemetry.ProblemDraining: a.Sessions().Leaving(), telemetry.ProblemDisk: a.vitals.DiskHangs(),
 			telemetry.ProblemGossip: a.gossipProblem() != "",
 			// Most short detours are harmless, and the alert's delay ignores them.
-			telemetry.ProblemOther: a.Doing() != "" || a.detour().Relay != "",
+			telemetry.ProblemOther: a.Doing() != "" || a.detour().Relay != "" || textOf(a.cfg.RestartProblem) != "",
 		},
 	}
 	if node := a.Node(); node != nil {

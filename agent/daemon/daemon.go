@@ -74,6 +74,9 @@ type Daemon struct {
 	follows        string
 	addressProblem atomic.Value // see lostAddress
 
+	raftStores  atomic.Pointer[hraft.Stores] // those that the agent was last given, for dataWatch
+	restartText atomic.Pointer[string]       // see restartProblem
+
 	resolver *resolver       // of a tenant's sidecar; otherwise nil
 	cuttable *faults.Network // the network of a test agent; otherwise nil
 
@@ -210,7 +213,7 @@ func (d *Daemon) openAgent() error {
 		Name: d.opt.Name, Address: address, Incarnation: incarnation, Software: d.opt.Version,
 		Clock: d.kernel.clock, Wall: time.Now, Rand: rand.Reader,
 		Network: d.client, Self: d.self, Detours: !d.opt.acceptsPlaintext(), Gossip: poolView{d.pool}, Store: recoveryDisk{d.data, d.log},
-		Open: d.openStores, Transport: d.transport,
+		Open: d.openWatchedStores, Transport: d.transport,
 		Bootstrap: membership.DefaultConfig(), Consensus: consensus.DefaultConfig(),
 		Host: d.host(), UDPProblem: d.pool.UDPProblem, NameOfStopped: d.pool.NameOfStopped,
 		Gone: d.kernel.gone, Tenants: d.tenants.forAgent(), Log: d.log,
@@ -218,6 +221,7 @@ func (d *Daemon) openAgent() error {
 		TracerProvider: d.opt.Telemetry.TracerProvider(), Metrics: d.opt.Telemetry.Instruments(),
 	}
 	cfg.Joins, cfg.PreferLeader = len(d.opt.Join) > 0, d.opt.PreferLeader
+	cfg.RestartProblem, cfg.CertificateProblem = d.restartProblem, d.certificateProblem
 	cfg.Zone, cfg.Machine = d.opt.Zone, d.opt.Machine
 	if d.opt.ReplaceAfter != never {
 		cfg.ReplaceAfter, cfg.ReplaceSooner = time.Duration(d.opt.ReplaceAfter), !d.opt.ReplaceAfterGiven
@@ -402,7 +406,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 				return link.Serve(ctx, d.mux.Links(), d.agent)
 			}),
 		}
-		monitors = []*part{begin("data directory", d.watchData), begin("address", d.watchAddress)}
+		monitors = []*part{begin("address", d.watchAddress)}
 		started = append(started, "peer", d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), key.Node, d.agent.ServerID())
 	}
 	core := []*part{
@@ -426,6 +430,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		d.log.Info("serving metrics", key.Address, d.metrics.listener.Addr().String())
 	}
 	monitors = append(monitors, begin("health", d.reportHealth), begin("watchdog", d.feedWatchdog), begin("status", d.updateStatus), begin("socket files", d.watchSockets))
+	monitors = append(monitors, begin("files for a restart", d.watchRestart))
 	d.log.Info("started", started...)
 	d.notify("READY=1")
 

@@ -1,16 +1,18 @@
 package daemon
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
-	"golang.org/x/time/rate"
-
-	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/cluster/recovery"
+	"github.com/raftlock/raftlock/consensus/hraft"
 )
 
 // ErrDeleted means that a Raft member's data was deleted while its agent ran. An operator has to
@@ -23,15 +25,13 @@ var ErrDeleted = errors.New("the data directory was deleted or moved away while 
 var errReplaced = errors.New("the data directory was replaced while the agent ran")
 
 const (
-	// deletedFile is the marker file that a running member writes when its data directory is
-	// deleted.
+	// deletedFile is the marker file that a running member writes when its data directory, or a file
+	// in it that a start needs, is deleted.
 	deletedFile = "deleted"
 	// serverIDFile is where package membership keeps the server id.
 	serverIDFile = "server-id"
-	// deletedCheckInterval is the interval between checks whether the directory is still there.
+	// deletedCheckInterval is the interval between checks for deleted files.
 	deletedCheckInterval = 2 * time.Second
-	// deletedLogInterval is the interval between log lines about a deleted directory.
-	deletedLogInterval = time.Minute
 )
 
 // deleted reports whether the directory, or what was in it, is gone.
@@ -50,20 +50,65 @@ func (d *dataDir) serverID() string {
 	return string(id)
 }
 
-// mark writes deletedFile, which makes the next start fail until an operator removes it.
-func (d *dataDir) mark() error {
+// markText is the first line of deletedFile. Each further line has the name and the hraft.FileID of a file that the
+// agent had open.
+const markText = "Data was deleted here while its agent ran.\n"
+
+// mark writes deletedFile, which makes the next start fail until the files are back, or an operator removes it.
+// open has the ids of Raft's open files, by path.
+func (d *dataDir) mark(open map[string]string) error {
 	if err := os.MkdirAll(d.path, 0o700); err != nil {
 		return err
 	}
-	return d.write(deletedFile, []byte("Data was deleted here while its agent ran.\n"))
+	text := markText + lockFile + " " + d.lockID + "\n"
+	for _, path := range slices.Sorted(maps.Keys(open)) {
+		text += d.name(path) + " " + open[path] + "\n"
+	}
+	return d.write(deletedFile, []byte(text))
 }
 
-// unmarked returns an error if deletedFile exists.
-func (d *dataDir) unmarked() error {
-	if mark, err := d.Load(deletedFile); err != nil || mark == nil {
+func (d *dataDir) unmark() error {
+	if err := os.Remove(d.file(deletedFile)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if d.serverID() != "" {
+	return nil
+}
+
+// stillGone returns the files that have not come back since mark was written. A mark of an older release lists no
+// files, and always stands for the whole directory, as lockFile does.
+func (d *dataDir) stillGone(mark string) []string {
+	listed, _ := strings.CutPrefix(mark, markText)
+	if !strings.HasPrefix(listed, lockFile+" ") {
+		return []string{lockFile}
+	}
+	gone := d.missing(membership.Files())
+	for line := range strings.Lines(listed) {
+		name, id, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if id == "" || hraft.FileID(d.file(name)) != id {
+			gone = append(gone, name)
+		}
+	}
+	return gone
+}
+
+// unmarked returns an error if deletedFile exists. If the same files are back, it removes the mark instead. The
+// snapshots are left to hraft.OpenStores, which knows which ones the log needs.
+func (d *dataDir) unmarked() error {
+	mark, err := d.Load(deletedFile)
+	if err != nil || mark == nil {
+		return err
+	}
+	gone := d.stillGone(string(mark))
+	switch {
+	case len(gone) == 0:
+		return d.unmark()
+	case !slices.Contains(gone, lockFile) && recovery.Pending(d):
+		return d.unmark() // the recovered cluster has files of its own
+	case !slices.Contains(gone, lockFile):
+		return fmt.Errorf("%w: %s has lost %s (%w while the agent ran), and its file %q records that. "+
+			"Move the original back if you still have it, but not a copy, which may lack locks and fencing tokens",
+			ErrIncomplete, d.path, strings.Join(gone, ", "), hraft.ErrGone, deletedFile)
+	case d.serverID() != "":
 		return fmt.Errorf("%w, and has a server's data\n"+
 			"if this is the agent's own directory, such as a disk that was mounted late, delete %s and start the agent again. "+
 			"Do not start from a copy, which may lack locks and fencing tokens: see \"Data that cannot be used\" in recover.md", errReplaced, d.file(deletedFile))
@@ -71,38 +116,4 @@ func (d *dataDir) unmarked() error {
 	return fmt.Errorf("%w, so its locks and fencing tokens are lost\n"+
 		"move the directory back if you still have it; to start as a new server, delete %s and start the agent again. "+
 		"If the cluster has other hosts, --join must name one that runs and --expect must not be 1, or this agent may start a second cluster", ErrDeleted, d.file(deletedFile))
-}
-
-// watchData reports a problem when somebody deletes the data of the running agent. The agent
-// goes on with what it has in memory, so its applications lose nothing until it stops.
-func (d *Daemon) watchData(ctx context.Context) error {
-	logged := rate.Sometimes{Interval: deletedLogInterval}
-	marked := false
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-chore.After(deletedCheckInterval):
-		}
-		if !d.data.deleted() {
-			continue
-		}
-		if d.agent.Node() != nil && !marked {
-			err := d.data.mark()
-			if marked = err == nil; err != nil {
-				d.log.Warn("cannot mark the deleted data directory: the agent will start as a new server next time", "error", err)
-			}
-		}
-		if id := d.data.serverID(); id != "" && id != d.agent.ServerID() {
-			d.agent.ReportProblem("the data directory " + d.opt.DataDir + " was replaced, as by a disk that was mounted late: stop this agent, which does not use that data")
-			logged.Do(func() {
-				d.log.Error("the data directory was replaced; stop this agent, which does not use that data", "path", d.opt.DataDir)
-			})
-			continue
-		}
-		d.agent.ReportProblem("the data directory " + d.opt.DataDir + " was deleted or moved away: its copy of the locks and tokens is lost when this agent stops")
-		logged.Do(func() {
-			d.log.Error("the data directory was deleted or moved away; this agent's state is lost when it stops", "path", d.opt.DataDir)
-		})
-	}
 }

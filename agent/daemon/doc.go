@@ -23,6 +23,6 @@
 // [RunTest] runs a daemon that an application's tests control.
 //
 // Goroutines: Run starts one for each part (gossip, keys, the two halves of the peer port, the
-// agent, each socket, HTTP, policy, health, watchdog, status, data directory), and waits for all
-// of them.
+// agent, each socket, HTTP, policy, health, watchdog, status, the files for a restart), and
+// waits for all of them.
 package daemon

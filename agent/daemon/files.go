@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
+	"github.com/raftlock/raftlock/consensus/hraft"
 )
 
 // ErrInUse: another agent runs on the data directory.
@@ -41,8 +42,9 @@ const lockFile = "LOCK"
 // dataDir is an agent's directory. It has small files of the agent, and Raft's stores.
 // Only one process uses it at a time.
 type dataDir struct {
-	path string
-	lock *os.File
+	path   string
+	lock   *os.File
+	lockID string // the hraft.FileID of lock
 }
 
 // openDataDir creates the directory if necessary, denies other users access to it, and
@@ -65,7 +67,7 @@ func openDataDir(path string) (*dataDir, error) {
 		}
 		return nil, fmt.Errorf("lock the data directory %s: %w", path, err)
 	}
-	d := &dataDir{path: path, lock: lock}
+	d := &dataDir{path: path, lock: lock, lockID: hraft.FileID(lock.Name())}
 	if err := d.unmarked(); err != nil {
 		return nil, errors.Join(err, d.close())
 	}

@@ -3,9 +3,11 @@ package daemon
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -62,10 +64,34 @@ func (d *Daemon) watchKeys(ctx context.Context) error {
 	defer stop()
 	var warning sync.WaitGroup
 	defer warning.Wait()
-	warning.Go(func() {
-		watchExpiry(ctx, d.trust.ExpiresSoon, func() { d.log.Warn("the certificate expires soon", "expires", d.trust.Expires()) })
-	})
+	warning.Go(func() { watchExpiry(ctx, d.trust.ExpiresSoon, d.warnOfExpiry) })
 	return d.trust.Run(ctx)
+}
+
+func (d *Daemon) warnOfExpiry() {
+	if end := d.trust.Expires(); time.Now().After(end) {
+		d.log.Warn("the certificate has expired", "expired", end)
+	} else {
+		d.log.Warn("the certificate expires soon", "expires", end)
+	}
+}
+
+// certificateRefused says why other agents refuse this agent's new connections, if the dates of its certificate or
+// its CA are the cause. A sole voter that knows no other agent needs no connection.
+func (d *Daemon) certificateRefused() error {
+	err := d.trust.CheckValidity()
+	if err == nil || len(d.agent.Raft().Servers()) == 1 && len(d.pool.All()) <= 1 {
+		return nil
+	}
+	return fmt.Errorf("other agents refuse this agent's new connections: %w", err)
+}
+
+// certificateProblem is certificateRefused for the status.
+func (d *Daemon) certificateProblem() string {
+	if err := d.certificateRefused(); err != nil {
+		return strings.ToValidUTF8(err.Error(), "?")
+	}
+	return ""
 }
 
 const (
@@ -107,8 +133,10 @@ func connectTCP(ctx context.Context, addr string) (net.Conn, error) {
 // security describes the keys and the certificate for the status.
 func (d *Daemon) security() service.Security {
 	foreignTargets, _ := d.pool.ForeignTargets()
+	expires := d.trust.Expires()
 	return service.Security{
 		Keys: d.trust.Keys(), Plaintext: d.opt.acceptsPlaintext(),
-		Expires: d.trust.Expires(), Renew: d.trust.ExpiresSoon(), ForeignTargets: foreignTargets,
+		Expires: expires, Renew: d.trust.ExpiresSoon(), Expired: !expires.IsZero() && time.Now().After(expires),
+		ForeignTargets: foreignTargets,
 	}
 }

@@ -49,6 +49,8 @@ type rules struct {
 	told    func()
 
 	known []string // the file's initial content, which the file watcher compares with
+	// failure says why the newest file was not loaded.
+	failure atomic.Pointer[error]
 
 	// mu guards the fields below, and serializes policy updates. It is held during slow user
 	// lookups, so requests must not take it.
@@ -81,13 +83,18 @@ func (o Options) policyRemarks() []string {
 // readPolicy reads a policy, and returns the content of its file too.
 func readPolicy(path string) (*policy.Policy, []string, error) {
 	content, err := filewatch.Read(path)
-	if missing := (*fs.PathError)(nil); errors.As(err, &missing) {
-		return nil, nil, fmt.Errorf("--policy-file %s: %w", path, missing.Err)
-	} else if err != nil {
-		return nil, nil, fmt.Errorf("--policy-file %w", err)
-	}
-	p, err := policy.Parse(path, content[0])
+	p, err := parsePolicy(path, content, err)
 	return p, content, err
+}
+
+// parsePolicy takes the results of filewatch.Read.
+func parsePolicy(path string, content []string, err error) (*policy.Policy, error) {
+	if missing := (*fs.PathError)(nil); errors.As(err, &missing) {
+		return nil, fmt.Errorf("--policy-file %s: %w", path, missing.Err)
+	} else if err != nil {
+		return nil, fmt.Errorf("--policy-file %w", err)
+	}
+	return policy.Parse(path, content[0])
 }
 
 // openRules reads the policy. It waits up to namesTimeout for the lookup of its users and groups.
@@ -220,10 +227,8 @@ func (r *rules) pause() time.Duration {
 
 // changed applies the file's new content. If it is invalid, the old policy stays.
 func (r *rules) changed(ctx context.Context, content []string, err error) {
-	var p *policy.Policy
-	if err == nil {
-		p, err = policy.Parse(r.path, content[0])
-	}
+	p, err := parsePolicy(r.path, content, err)
+	r.failure.Store(&err)
 	if err != nil {
 		for line := range strings.SplitSeq(err.Error(), "\n") {
 			r.log.Error("invalid policy file: keeping the previous policy", "reason", line)
@@ -232,4 +237,12 @@ func (r *rules) changed(ctx context.Context, content []string, err error) {
 	}
 	r.use(ctx, p)
 	r.log.Info("reloaded the policy", "file", r.path)
+}
+
+// reloadError says why the newest file was not loaded, or returns nil. A start would fail with the same error.
+func (r *rules) reloadError() error {
+	if err := r.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
 }

@@ -96,8 +96,9 @@ func (d *Daemon) openTenant() error {
 		return err
 	}
 	cfg := tenant.Config{
-		Name: d.opt.Name, Join: d.opt.tenantJoin(), Token: d.opt.token, Pins: pins, Store: d.data,
-		Clock: d.kernel.clock, Rand: rand.Reader, Log: d.log, Gone: d.kernel.gone,
+		Name: d.opt.Name, Join: d.opt.tenantJoin(), Token: d.opt.token, TokenFile: strings.ToValidUTF8(d.opt.TokenFile, "?"),
+		Pins: pins, Store: d.data,
+		Clock: d.kernel.clock, Rand: rand.Reader, Log: d.log, Gone: d.kernel.gone, RestartProblem: d.restartProblem,
 		Admit: host.limiter.Admit, Limits: host.limiter.Limits(), Policy: host.policy, Audit: host.services.Audit, Caller: host.services.Caller,
 		TracerProvider: d.opt.Telemetry.TracerProvider(), Metrics: d.opt.Telemetry.Instruments(),
 	}

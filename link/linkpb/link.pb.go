@@ -1138,9 +1138,11 @@ type TenantUse struct {
 	// Since the leadership began.
 	Requests uint64 `protobuf:"varint,7,opt,name=requests,proto3" json:"requests,omitempty"`
 	// The same, by cause: "denied", or the name of a quota.
-	Refusals      map[string]uint64 `protobuf:"bytes,8,rep,name=refusals,proto3" json:"refusals,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Refusals map[string]uint64 `protobuf:"bytes,8,rep,name=refusals,proto3" json:"refusals,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Only in the answer to GetTenant: the tenant has no token like the one in the sidecar's last heartbeat.
+	TokenInFileUnknown bool `protobuf:"varint,9,opt,name=token_in_file_unknown,json=tokenInFileUnknown,proto3" json:"token_in_file_unknown,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *TenantUse) Reset() {
@@ -1227,6 +1229,13 @@ func (x *TenantUse) GetRefusals() map[string]uint64 {
 		return x.Refusals
 	}
 	return nil
+}
+
+func (x *TenantUse) GetTokenInFileUnknown() bool {
+	if x != nil {
+		return x.TokenInFileUnknown
+	}
+	return false
 }
 
 // GetTenant asks for the use of the link's own tenant.
@@ -6149,7 +6158,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x05agent\x18\x06 \x01(\tR\x05agent\x12\x1a\n" +
 	"\bprefixes\x18\a \x03(\tR\bprefixes\x12\x14\n" +
 	"\x05links\x18\b \x01(\rR\x05links\x12\x18\n" +
-	"\aexpires\x18\t \x01(\x03R\aexpires\"\x82\x03\n" +
+	"\aexpires\x18\t \x01(\x03R\aexpires\"\xb5\x03\n" +
 	"\tTenantUse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bsidecars\x18\x02 \x01(\rR\bsidecars\x12!\n" +
@@ -6158,7 +6167,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x10memory_bytes_max\x18\x05 \x01(\x04R\x0ememoryBytesMax\x125\n" +
 	"\x17requests_per_second_max\x18\x06 \x01(\rR\x14requestsPerSecondMax\x12\x1a\n" +
 	"\brequests\x18\a \x01(\x04R\brequests\x12E\n" +
-	"\brefusals\x18\b \x03(\v2).raftlock.link.v1.TenantUse.RefusalsEntryR\brefusals\x1a;\n" +
+	"\brefusals\x18\b \x03(\v2).raftlock.link.v1.TenantUse.RefusalsEntryR\brefusals\x121\n" +
+	"\x15token_in_file_unknown\x18\t \x01(\bR\x12tokenInFileUnknown\x1a;\n" +
 	"\rRefusalsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\v\n" +

@@ -48,6 +48,10 @@ func assess(st *api.StatusResponse) (h Health, headline, detail string) {
 			return Good, "Locks work, but depend on one machine.", spare + " Spread the voters over three or more machines."
 		}
 		return Good, "All is well.", spare
+	case health.Problem:
+		if st.Reach == api.Reason_REASON_OK && v.Ready() {
+			return h, "This agent needs repair.", sentence(st.Doing)
+		}
 	case health.NoQuorum:
 		return h, "Nobody on this host gets a lock.", "The agent reaches too few voters. " +
 			"Start those that are missing. If they run, check the network. " + held + deadNode

@@ -36,7 +36,9 @@ func (s *Sidecar) read(q *linkpb.Query) bool {
 	}
 	switch {
 	case q.GetTenant() != nil:
-		s.answer(&linkpb.QueryAnswer{Id: q.Id, Ok: true, Tenant: s.guard.Use(s.tenant)})
+		use, next := s.guard.Use(s.tenant), s.nextToken()
+		use.TokenInFileUnknown = next != "" && s.login.TenantLacks(next)
+		s.answer(&linkpb.QueryAnswer{Id: q.Id, Ok: true, Tenant: use})
 	case q.GetWatch() != nil:
 		slots := s.watches
 		if q.GetWatch().After == nil && q.GetWatch().UpTo == nil {

@@ -16,7 +16,8 @@ var decisions = []struct{ why, fields string }{
 	{"checked by the port", "Login: token hello secret; Hello: version_min version_max cluster_id incarnation"},
 	{"concerns only the tenant's other sidecars, and only within its prefixes", "Login: default_prefix own_prefix"},
 	{"checked when the link is enrolled", "Hello: agent link"},
-	{"limited in size, and only shown to the operator", "Login: pins; Beat: token_in_file"},
+	{"limited in size, and only shown to the operator", "Login: pins"},
+	{"shown to the operator, and compared only with the tenant's own tokens", "Beat: token_in_file"},
 	{"ignored, with all that it contains", "Hello: server relayed; Beat: applied leaving marked leaving_nanos stalled starting vitals unverified catching_up unreached preferred_wait_nanos"},
 	{"refused, with all that it contains", "Command: establish jump_tokens set_version set_voters elapse elapse_changed tick; Query: counts"},
 	{"a kind that guard/rights.go knows, or a part of one",
@@ -42,7 +43,7 @@ var decisions = []struct{ why, fields string }{
 
 	{"the tenant may know the cluster's leader, and its own entry",
 		"Welcome: refusal version server_id term leader_address tenant; TenantWelcome: detail cluster_id no_quorum tenant agent prefixes links expires;" +
-			"TenantUse: name sidecars sidecars_max memory_bytes memory_bytes_max requests_per_second_max requests refusals"},
+			"TenantUse: name sidecars sidecars_max memory_bytes memory_bytes_max requests_per_second_max requests refusals token_in_file_unknown"},
 	{"hidden, with all that it contains", "BeatAnswer: applied membership mark awaits behind; QueryAnswer: counts"},
 	{"hidden if the lock is foreign", "LockHolder: waits_for waits_for_owner"},
 	{"hidden if the holder or waiter is foreign", "Proposed: holder_pid; LockHolder: pid; LockWaiter: pid command"},

@@ -167,7 +167,7 @@ func (r *Registry) Admit(ctx context.Context, token string, end func()) (login L
 	if err != nil {
 		return Login{}, nil, fmt.Errorf("%w: %w", ErrDenied, err)
 	}
-	login.Tenant = g.tenant
+	login.Tenant, login.registry = g.tenant, r
 	unwatch := context.AfterFunc(g.revoked, end)
 	if login.Expires.IsZero() {
 		return login, func() { unwatch() }, nil

@@ -41,6 +41,23 @@ type Login struct {
 	OwnPrefix     bool
 	// Pins are the certificates that the sidecar says it accepts, or nil if that is unknown.
 	Pins []string
+
+	registry *Registry // that has admitted the token
+}
+
+// TenantLacks reports whether the tenants file now has no token of this tenant whose hash begins with prefix.
+func (l *Login) TenantLacks(prefix string) bool {
+	if l.registry == nil || prefix == l.Credential {
+		return false
+	}
+	l.registry.mu.Lock()
+	defer l.registry.mu.Unlock()
+	for hash, g := range l.registry.grants {
+		if g.tenant.Name == l.Tenant.Name && strings.HasPrefix(hash, prefix) {
+			return false
+		}
+	}
+	return true
 }
 
 // pinsMax limits what the leader keeps and lists for each sidecar.

@@ -137,6 +137,8 @@ type Config struct {
 	Seen func() []Seen
 	// Security describes this agent's keys and certificate. If it is nil, Status omits them.
 	Security func() Security
+	// RestartProblem says why the agent would not come back from a restart, or returns "". It may be nil.
+	RestartProblem func() string
 	// Version is the software's version, for people to read.
 	Version string
 	// KernelLimits says what does not work with this host's kernel, for people to read.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/internal/briefstatus"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -40,6 +41,7 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 		asking, cancel := context.WithTimeout(ctx, quorumTimeout)
 		defer cancel()
 		s.tenant.Describe(asking, out)
+		s.addRestartProblem(out)
 		return out, nil
 	}
 
@@ -76,7 +78,24 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 			out.LeaderName = n.Name
 		}
 	}
+	s.addRestartProblem(out)
 	return out, nil
+}
+
+// addRestartProblem completes a status with the reason why a restart would fail. Doing outranks most other
+// conditions, so it gets the reason only if that hides nothing that stops locks now. A brief status, which is
+// for health checks, never has it.
+func (s *API) addRestartProblem(to *api.StatusResponse) {
+	if s.cfg.RestartProblem == nil {
+		return
+	}
+	switch problem := s.cfg.RestartProblem(); {
+	case problem == "":
+	case to.Doing == "" && health.Of(to).Grants():
+		to.Doing = problem
+	default:
+		to.Warnings = slices.Concat(to.Warnings, []string{problem}) // concurrent callers share the old slice
+	}
 }
 
 // briefStatus completes an agent's own status with what decides whether it serves. Without a leader it

@@ -30,6 +30,8 @@ type Config struct {
 	Join []string
 	// Token returns the token. It is called for each login, and every few seconds.
 	Token func() (string, error)
+	// TokenFile names the file that Token reads, for messages.
+	TokenFile string
 	// Dial is like link.DialTenant. If the server is not one of the cluster's, its error wraps
 	// route.ErrCredentials.
 	Dial func(ctx context.Context, address string, login *linkpb.Login) (link.UpConn, *linkpb.Welcome, error)
@@ -44,6 +46,7 @@ type Config struct {
 	Log   *slog.Logger
 
 	Gone           func(*command.Process) bool
+	RestartProblem func() string
 	Admit          func(identity string) (later time.Duration, ok bool)
 	Policy         session.Policy
 	Limits         string
@@ -71,6 +74,7 @@ type Sidecar struct {
 	wasReady atomic.Bool
 
 	tokenInFile atomic.Uint32 // as in linkpb.Beat
+	tokenIsJWT  atomic.Bool
 }
 
 // New makes a Sidecar. It starts nothing.

@@ -39,7 +39,7 @@ func (s *Sidecar) Describe(ctx context.Context, to *api.StatusResponse) {
 	to.Nodes = []*api.Node{{Name: me.Agent, Role: api.Node_ROLE_TENANT, Alive: true, Version: to.Version}}
 	to.HasQuorum = to.HasQuorum && leader != (route.Leader{})
 	use := s.use(ctx, false)
-	to.Doing = cmp.Or(to.Doing, s.obstacle(use))
+	to.Doing = cmp.Or(to.Doing, s.obstacle(use), s.unknownToken(use))
 	if me.Tenant != "" {
 		to.OwnTenant = &api.OwnTenant{
 			Name: me.Tenant, Prefix: string(me.prefix), Prefixes: me.Prefixes, TokenExpiresUnixSeconds: me.Expires,
@@ -53,7 +53,10 @@ func (s *Sidecar) Describe(ctx context.Context, to *api.StatusResponse) {
 func (s *Sidecar) observed() telemetry.State {
 	c := s.Census()
 	use := s.use(context.Background(), true) // it has a timeout
-	obstacle := s.obstacle(use)
+	obstacle := cmp.Or(s.obstacle(use), s.unknownToken(use))
+	if obstacle == "" && s.cfg.RestartProblem != nil {
+		obstacle = s.cfg.RestartProblem()
+	}
 	state := telemetry.State{
 		Active: c.Holds, Waiters: c.Waits, Sessions: c.Sessions, Role: telemetry.Tenant, ClusterID: s.ClusterID(), Holds: s.holdAges,
 		Backlog: s.Backlog(),

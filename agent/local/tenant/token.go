@@ -4,7 +4,10 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"strings"
 	"time"
+
+	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // tokenReadEvery is how soon the operator sees that a team has replaced its login token.
@@ -17,9 +20,20 @@ func (s *Sidecar) readToken() (string, error) {
 		s.tokenInFile.Store(0)
 		return "", err
 	}
+	s.tokenIsJWT.Store(strings.Count(token, ".") == 2)
 	hash := sha256.Sum256([]byte(token))
 	s.tokenInFile.Store(binary.BigEndian.Uint32(hash[:]))
 	return token, nil
+}
+
+// unknownToken says that the servers would refuse the token that is now in the file, or returns "". Only the leader
+// can tell. It cannot for a ServiceAccount token, which is in no tenants file. use may be nil.
+func (s *Sidecar) unknownToken(use *linkpb.TenantUse) string {
+	if !use.GetTokenInFileUnknown() || s.tokenIsJWT.Load() {
+		return ""
+	}
+	return "with these files a restart would fail, so correct them first: --token-file " + s.cfg.TokenFile +
+		" has no token of tenant " + use.Name + ": put the right one back, or ask the cluster's operator to add its hash"
 }
 
 // followToken reads the login token until ctx ends. It has its own goroutine, so that a slow disk delays

@@ -1,0 +1,184 @@
+package daemon
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+	"golang.org/x/time/rate"
+
+	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/consensus/hraft"
+)
+
+// deletedLogInterval is the interval between log lines about a deleted directory.
+const deletedLogInterval = time.Minute
+
+// dataWatch notices when the data directory of the running agent loses a file that a start needs. The agent goes on
+// with what it has in memory, so its applications lose nothing until it stops. Only one goroutine uses a dataWatch.
+type dataWatch struct {
+	*Daemon
+	logged rate.Sometimes
+	marked loss // for what it has written deletedFile, which an operator may have removed since
+	// identity has the files that membership.CheckFiles last accepted. An element is nil for a missing one.
+	identity []fs.FileInfo
+}
+
+// loss says what a data directory has lost.
+type loss int
+
+const (
+	lostNothing loss = iota
+	lostFiles
+	lostDirectory // with the mark for lostFiles, if it had one
+)
+
+// openWatchedStores is openStores, and lets dataWatch know of the stores.
+func (d *Daemon) openWatchedStores() (*hraft.Stores, error) {
+	s, err := d.openStores()
+	if err == nil {
+		d.raftStores.Store(s)
+	}
+	return s, err
+}
+
+func newDataWatch(d *Daemon) *dataWatch {
+	return &dataWatch{Daemon: d, logged: rate.Sometimes{Interval: deletedLogInterval}}
+}
+
+// check returns the fault of single files, and keeps the directory marked while a member's file is gone. It reports
+// the loss of the whole directory itself.
+func (w *dataWatch) check() error {
+	member := w.agent.Node() != nil
+	if w.data.deleted() {
+		w.keepMarked(lostDirectory, member)
+		w.reportDeleted()
+		return nil
+	}
+	w.agent.ClearProblem()
+	gone, fault := w.checkFiles(member || w.marked != lostNothing)
+	switch {
+	case len(gone) > 0:
+		w.keepMarked(lostFiles, member)
+		return fmt.Errorf("the data directory %s has lost %s (%w): move the original back, not a copy, "+
+			"or see docs/operate.md#the-data-directory-was-deleted-or-moved-away", w.opt.DataDir, strings.Join(gone, ", "), hraft.ErrGone)
+	case fault == nil:
+		w.unmark()
+	}
+	return fault
+}
+
+// checkFiles returns the names of a member's files that are gone, and the first other fault.
+func (w *dataWatch) checkFiles(member bool) (gone []string, fault error) {
+	fault = hraft.CheckAccess(w.data.file(lockFile), unix.R_OK|unix.W_OK)
+	for _, name := range append(membership.Files(), memberFile) {
+		fault = cmp.Or(fault, hraft.CheckAccess(w.data.file(name), unix.R_OK))
+	}
+	if member {
+		gone = w.data.missing(membership.Files())
+		for _, f := range w.raftStores.Load().CheckFiles() {
+			if errors.Is(f.Err, hraft.ErrGone) {
+				gone = append(gone, w.data.name(f.Path))
+			} else {
+				fault = cmp.Or(fault, f.Err)
+			}
+		}
+	}
+	if gone != nil || fault != nil {
+		return gone, fault
+	}
+	err := w.checkIdentity()
+	if err == nil && !member {
+		_, err = w.data.member() // a former member needs its files too
+	}
+	if errors.Is(err, membership.ErrRecord) || errors.Is(err, ErrIncomplete) {
+		return nil, fmt.Errorf("%s: %w: see docs/recover.md#data-that-cannot-be-used", w.opt.DataDir, err)
+	}
+	return nil, nil // other errors, such as a lack of descriptors, say nothing about the next start
+}
+
+// checkIdentity reads the server id and the bootstrap record as a start does, but only after stat shows a change.
+func (w *dataWatch) checkIdentity() error {
+	var now []fs.FileInfo
+	for _, name := range membership.Files() {
+		info, _ := os.Stat(w.data.file(name)) // CheckFiles finds out why there is none
+		now = append(now, info)
+	}
+	if slices.EqualFunc(now, w.identity, unchanged) {
+		return nil
+	}
+	err := membership.CheckFiles(w.data)
+	if err == nil {
+		w.identity = now
+	}
+	return err
+}
+
+func unchanged(a, b fs.FileInfo) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
+}
+
+// keepMarked marks a member's directory once for each loss. After that it only renews the date of the mark, or a cleaner of old
+// files would delete that too.
+func (w *dataWatch) keepMarked(what loss, member bool) {
+	if w.marked == what {
+		_ = os.Chtimes(w.data.file(deletedFile), time.Now(), time.Now()) // an operator may have removed it
+		return
+	}
+	if !member {
+		return
+	}
+	if err := w.data.mark(w.raftStores.Load().OpenFiles()); err != nil {
+		w.log.Warn("cannot mark the deleted data directory: the agent will start as a new server next time", "error", err)
+		return
+	}
+	w.marked = what
+}
+
+func (w *dataWatch) unmark() {
+	if w.marked != lostNothing && w.data.unmark() == nil { // after an error, the next check tries again
+		w.marked = lostNothing
+	}
+}
+
+// reportDeleted reports that the whole directory is gone, or is another one now.
+func (w *dataWatch) reportDeleted() {
+	dir := w.opt.DataDir
+	if id := w.data.serverID(); id != "" && id != w.agent.ServerID() {
+		w.agent.ReportProblem("the data directory " + dir + " was replaced, as by a disk that was mounted late: stop this agent, which does not use that data")
+		w.logged.Do(func() {
+			w.log.Error("the data directory was replaced; stop this agent, which does not use that data", "path", dir)
+		})
+		return
+	}
+	w.agent.ReportProblem("the data directory " + dir + " was deleted or moved away: its copy of the locks and tokens is lost when this agent stops")
+	w.logged.Do(func() {
+		w.log.Error("the data directory was deleted or moved away; this agent's state is lost when it stops", "path", dir)
+	})
+}
+
+// missing returns those of the files that do not exist, or are empty.
+func (d *dataDir) missing(names []string) (missing []string) {
+	for _, name := range names {
+		if info, err := os.Stat(d.file(name)); errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {
+			missing = append(missing, name)
+		}
+	}
+	return missing
+}
+
+// name is the inverse of file.
+func (d *dataDir) name(path string) string {
+	name, _ := filepath.Rel(d.path, path) // both begin with d.path
+	return name
+}

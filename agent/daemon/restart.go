@@ -1,0 +1,103 @@
+package daemon
+
+// This file says whether the agent would come back from a restart. A running agent keeps what it has loaded, so a
+// broken file would otherwise stay unnoticed until the next reboot, perhaps of all hosts.
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/telemetry/key"
+)
+
+const (
+	// restartChecksToReport is how many checks in a row must find a fault before it is reported. That leaves about
+	// 5 s for replacing a file, or a certificate and then its key.
+	restartChecksToReport = 4
+	// faultLengthMax limits the characters of one fault in the status. An error can quote its file.
+	faultLengthMax = 1000
+)
+
+// watchRestart keeps restartProblem up to date until ctx ends.
+func (d *Daemon) watchRestart(ctx context.Context) error {
+	faults := d.reloadFaults
+	if d.agent != nil {
+		data := newDataWatch(d)
+		faults = func() []error { return append(d.reloadFaults(), data.check()) }
+	}
+	followFaults(ctx, faults, func(problem string) {
+		d.restartText.Store(&problem)
+		if problem == "" {
+			d.log.Info("the files are right again: the agent can be restarted")
+		} else {
+			d.log.Error("the agent would not come back from a restart", key.Reason, problem)
+		}
+	})
+	return nil
+}
+
+// restartProblem says why the agent would not come back from a restart, or returns "".
+func (d *Daemon) restartProblem() string {
+	if text := d.restartText.Load(); text != nil {
+		return *text
+	}
+	return ""
+}
+
+// followFaults calls changed with a description of the faults that last, and with "" when they have ended. It
+// returns when ctx ends. faults may return nil errors.
+func followFaults(ctx context.Context, faults func() []error, changed func(problem string)) {
+	reported, inARow := "", 0
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-chore.After(deletedCheckInterval):
+		}
+		problem := describeFaults(faults())
+		inARow++
+		if problem == "" {
+			inARow = 0
+		}
+		if problem != reported && (problem == "" || inARow >= restartChecksToReport) {
+			reported = problem
+			changed(problem)
+		}
+	}
+}
+
+// describeFaults makes one line of valid UTF-8, as the status needs it. It has only the first line of each error.
+func describeFaults(faults []error) string {
+	var causes []string
+	for _, err := range faults {
+		if err != nil {
+			first, _, _ := strings.Cut(err.Error(), "\n")
+			causes = append(causes, fmt.Sprintf("%.*s", faultLengthMax, strings.ToValidUTF8(first, "?")))
+		}
+	}
+	if len(causes) == 0 {
+		return ""
+	}
+	return "with these files a restart would fail, so correct them first: " + strings.Join(causes, "; ")
+}
+
+// reloadFaults returns the errors of the files that the agent reloads. They come from the code that loads them at a
+// start. The tenants' file and certificate have reports of their own.
+func (d *Daemon) reloadFaults() (faults []error) {
+	if d.agent == nil {
+		_, err := d.opt.token()
+		faults = append(faults, err)
+	} else {
+		keys, certificate := d.trust.ReloadErrors()
+		if d.opt.KeyIsCredential {
+			keys = nil // the file is only a copy, which systemd makes again at each start
+		}
+		faults = append(faults, keys, certificate, d.certificateRefused())
+	}
+	if d.rules != nil {
+		faults = append(faults, d.rules.reloadError())
+	}
+	return faults
+}
