@@ -206,7 +206,7 @@ func (a *Agent) Recovery() *recovery.Recovery { return a.recovery }
 func (a *Agent) Bootstrap() *membership.Bootstrap { return a.bootstrap }
 
 // ReportProblem sets a text that says what is wrong with this agent. The status shows it
-// until the agent is restarted.
+// until ClearProblem is called.
 func (a *Agent) ReportProblem(text string) { a.problem.Store(&text) }
 
 // Doing describes what this agent is waiting for, or what is wrong with it. It is empty if the
@@ -226,6 +226,9 @@ func (a *Agent) Doing() string {
 	}
 	if lost := textOf(a.cfg.Addressing.Lost); lost != "" {
 		return lost
+	}
+	if refused := textOf(a.cfg.CertificateProblem); refused != "" && a.leaderReached() == "" {
+		return refused
 	}
 	boot := a.bootstrap.Status()
 	switch {

@@ -33,6 +33,9 @@ func (p *Pool) JoinProblem() string {
 	if failed == nil {
 		return ""
 	}
+	if outsideValidity(failed) {
+		return fmt.Sprintf("the last join of %s failed (%s)", t.describe(failed.at), failed)
+	}
 	if p.isForeign(failed) {
 		return fmt.Sprintf("the last join of %s failed (it does not belong to this cluster)", t.describe(failed.at)) // the log and ForeignTargets have the long text
 	}

@@ -45,8 +45,11 @@ func (s *foreignTargets) note(t target, at netip.AddrPort, isForeign bool, err e
 	known.why, known.answered = t.describe(at)+": "+err.Error(), now
 	if now.Sub(known.warned) >= foreignWarningInterval {
 		known.warned = now
-		s.log.Warn("a join target does not belong to this cluster",
-			slog.String(key.Address, at.String()), slog.Any(key.Error, err), slog.String("join", t.host))
+		message := "a join target does not belong to this cluster"
+		if outsideValidity(err) {
+			message = "cannot join, because a certificate has expired or is not valid yet"
+		}
+		s.log.Warn(message, slog.String(key.Address, at.String()), slog.Any(key.Error, err), slog.String("join", t.host))
 	}
 	s.known[at] = known
 }
@@ -67,6 +70,10 @@ func (s *foreignTargets) list() map[netip.AddrPort]string {
 func (p *Pool) isForeign(err error) bool {
 	return p.cfg.ErrForeign != nil && errors.Is(err, p.cfg.ErrForeign)
 }
+
+// outsideValidity reports whether an ErrForeign is only due to the dates of a certificate. Such an error has the
+// method OutsideValidity.
+func outsideValidity(err error) bool { return errors.As(err, new(interface{ OutsideValidity() })) }
 
 // ForeignTargets returns the join targets that answer, but do not belong to this cluster. Each
 // text names the target and the reason. complete is false until every target was tried

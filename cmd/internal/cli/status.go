@@ -36,7 +36,7 @@ unfinished changes and kernel limitations. Dead agents are only counted, except 
 standbys: raftlock members and --json list them.
 
 Exit status: 0 healthy; 1 degraded (a voter is missing, catching up, slow or short of disk space,
-or tenants are at risk) or not granting locks; 2 no agent answers, or permission denied.
+or tenants are at risk), not granting locks, or a restart would fail; 2 no agent answers, or permission denied.
 
 In a liveness probe use --want alive, or one missing voter restarts all the others.`,
 		SuggestFor: []string{"health", "cluster"},
@@ -317,6 +317,8 @@ func changes(s raftlock.Status, v summary) string {
 func repair(s raftlock.Status, v summary) []string {
 	const orKubernetes = ", or docs/dead-node.md in Kubernetes"
 	switch {
+	case certificateExpired(s) && (len(v.gone) > 0 || s.Conditions.Has(health.NoQuorum)): // the voters may all run
+		return []string{"renew the expired certificates, on all hosts: see docs/security.md#certificates-of-your-own"}
 	case detourtext.Is(s.Starting) && slices.Equal(v.gone, []string{s.Agent}): // the outlook has the advice
 	case len(v.gone) > 0 && s.HasQuorum:
 		return []string{
