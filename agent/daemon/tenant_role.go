@@ -112,7 +112,7 @@ func (d *Daemon) openTenant() error {
 	cfg.Dial = func(ctx context.Context, address string, login *linkpb.Login) (link.UpConn, *linkpb.Welcome, error) {
 		conn, welcome, err := link.DialTenant(ctx, secured, address, login)
 		if errors.Is(err, trust.ErrWrongServer) {
-			err = fmt.Errorf("%w: %w", route.ErrCredentials, err)
+			err = fmt.Errorf("%w: %w, at %s", route.ErrCredentials, err, address)
 		}
 		return conn, welcome, err
 	}

@@ -61,7 +61,12 @@ func assess(st *api.StatusResponse) (h Health, headline, detail string) {
 	case health.Draining:
 		return h, "This agent is being drained.", "Nobody on this host gets a new lock. Locks that are held stay held."
 	case health.Full:
-		return h, "The voters' disks are full.", "Nobody gets a new lock. Locks that are held stay held. Release locks, or free disk space."
+		cure := "Release locks, or free disk space."
+		if st.GetStateMaxBytes() == 0 { // not even an empty state would fit
+			cure = "Free disk space."
+		}
+		return h, "Too few voters have disk space.", "Nobody gets a new lock. Locks that are held stay held. " + cure +
+			" raftlock status names the hosts."
 	case health.Starting:
 		headline = "This agent is starting."
 		if detourtext.Is(st.Starting) {
