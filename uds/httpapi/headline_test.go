@@ -39,6 +39,7 @@ func TestHeadline(t *testing.T) {
 		{"on a detour", &api.StatusResponse{QuorumSize: 2, Starting: detourtext.Reason("a", "a:1"), Behind: 9, Nodes: agents(2, 1)},
 			Degraded, "This agent reaches the leader only by a detour.", "No direct path to the leader a at a:1."},
 		{"full", &api.StatusResponse{QuorumSize: 2, StateBytes: 5, StateMaxBytes: new(uint64(5)), Nodes: agents(3, 0)}, Down, "Too few voters have disk space.", "Release locks"},
+		{"no room at all", &api.StatusResponse{QuorumSize: 2, StateBytes: 5, StateMaxBytes: new(uint64(0)), Nodes: agents(3, 0)}, Down, "Too few voters have disk space.", "held. Free disk space"},
 		{"not ready", &api.StatusResponse{Doing: "waiting for more agents"}, Degraded, "This agent is not ready.", "Waiting for more agents."},
 		{"not ready, no leader", &api.StatusResponse{Doing: "waiting for more agents"}, Down, "This agent is not ready.", "Waiting for more agents."},
 		{"drained", &api.StatusResponse{QuorumSize: 2, Draining: true, Nodes: agents(3, 0)}, Down, "This agent is being drained.", "gets a new lock"},
