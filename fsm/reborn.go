@@ -12,8 +12,8 @@ import (
 // known is the highest LastNumber of any surviving state, or 0 if there is only this view. It keeps
 // tokens rising even if the view is an old backup.
 //
-// unixSeconds is the current time. Recoveries from the same view never issue the same token, even
-// if known is 0, as long as they are at least a second apart.
+// unixSeconds is the current time. A later recovery from the same view starts from a higher counter,
+// even if known is 0. But its first leader adds a jump of varying size, so its tokens can still be lower.
 //
 // voters is the target number of voters of the new cluster, if the state has none. It is 1, 3, 5 or
 // 7. The new cluster starts with version 2 at least, because 0.1.0 cannot take part in one.
