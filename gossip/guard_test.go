@@ -338,7 +338,7 @@ func TestCrowdAtTheGossipPort(t *testing.T) {
 	var log journal
 	const slots = 128
 	cfg := guarded("a", &log, newTestGuard(false, key1))
-	cfg.Gate = undecided.NewGate(4 * slots, nil)
+	cfg.Gate = undecided.NewGate(4*slots, nil)
 	a := run(t, cfg)
 	var crowd []net.Conn
 	for range 2 * slots {

@@ -114,7 +114,7 @@ func TestMuxCrowd(t *testing.T) {
 	bubble(t, func(t *testing.T, n *testNet, _ *Client) {
 		const slots = 8
 		m := NewMux(n.listen("a"), "s", nil)
-		m.UseGate(undecided.NewGate(4 * slots, nil))
+		m.UseGate(undecided.NewGate(4*slots, nil))
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { _ = m.Run(ctx) })
