@@ -25,7 +25,7 @@ groups:
           severity: critical
         annotations:
           summary: Applications at {{ $labels.instance }} get no locks
-          description: The agent reaches no leader, or it leads and a disk hangs, or the voters' disks are full. Locks that are held stay valid until they expire.
+          description: The agent reaches no leader, or it leads and a disk hangs, or too few voters have disk space. Locks that are held stay valid until they expire.
           action: Run "raftlock status" on that host. It names the cause and the hosts that do not answer.
           runbook: docs/alerts.md#raftlockhostgetsnolocks
 
