@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -94,8 +95,16 @@ func parsePolicy(path string, content []string, err error) (*policy.Policy, erro
 	} else if err != nil {
 		return nil, fmt.Errorf("--policy-file %w", err)
 	}
-	return policy.Parse(path, content[0])
+	p, err := policy.Parse(path, content[0])
+	if err != nil {
+		return nil, errors.New(secret.ReplaceAllString(err.Error(), "${1}..."))
+	}
+	return p, nil
 }
+
+// secret matches a cluster key or a login token that was pasted into the policy by mistake. Errors quote the file,
+// and every application can read them in the status.
+var secret = regexp.MustCompile(`(rlk1:|rlt_)[\w-]{20,}`)
 
 // openRules reads the policy. It waits up to namesTimeout for the lookup of its users and groups.
 // It logs no remarks: see Options.Remarks.

@@ -51,6 +51,16 @@ func TestFaultsFitIntoAStatus(t *testing.T) {
 	}
 }
 
+func TestPolicyErrorsQuoteNoSecret(t *testing.T) {
+	key := newKey(t)
+	for _, pasted := range []string{strings.TrimSpace(key[strings.Index(key, "rlk1:"):]), "rlt_" + rand.Text()} {
+		_, err := parsePolicy("policy.yaml", []string{"rules: [{who: " + pasted + ", may: [take]}]"}, nil)
+		if err == nil || !strings.Contains(err.Error(), pasted[:4]) || strings.Contains(err.Error(), pasted[5:15]) {
+			t.Errorf("got %v", err)
+		}
+	}
+}
+
 // withCertificate gives the agent a self-signed certificate, which is its own CA.
 func withCertificate(t *testing.T, o *Options, end time.Time) {
 	t.Helper()
