@@ -24,6 +24,8 @@ func TestRestartProblemHidesNothingThatStopsLocks(t *testing.T) {
 		"no leader":       {func(s *api.StatusResponse) { s.HasQuorum = false }, false},
 		"no quorum":       {func(s *api.StatusResponse) { s.Reach = api.Reason_REASON_NO_QUORUM }, false},
 		"a drain":         {func(s *api.StatusResponse) { s.Draining = true }, false},
+		"a detour":        {func(s *api.StatusResponse) { s.Starting = "a detour" }, false},
+		"catching up":     {func(s *api.StatusResponse) { s.Behind = 1000 }, false},
 		"full disks":      {func(s *api.StatusResponse) { s.StateMaxBytes = new(uint64(0)) }, false},
 	} {
 		before := &api.StatusResponse{ClusterId: "c", Reach: api.Reason_REASON_OK, HasQuorum: true}

@@ -83,15 +83,15 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 }
 
 // addRestartProblem completes a status with the reason why a restart would fail. Doing outranks most other
-// conditions, so it gets the reason only if that hides nothing that stops locks now. A brief status, which is
-// for health checks, never has it.
+// conditions, so it gets the reason only if that hides nothing that stops locks now or fails a readiness check.
+// A brief status, which is for health checks, never has it.
 func (s *API) addRestartProblem(to *api.StatusResponse) {
 	if s.cfg.RestartProblem == nil {
 		return
 	}
-	switch problem := s.cfg.RestartProblem(); {
+	switch problem, v := s.cfg.RestartProblem(), health.Of(to); {
 	case problem == "":
-	case to.Doing == "" && health.Of(to).Grants():
+	case to.Doing == "" && v.Grants() && v.Ready():
 		to.Doing = problem
 	default:
 		to.Warnings = slices.Concat(to.Warnings, []string{problem}) // concurrent callers share the old slice

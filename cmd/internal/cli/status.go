@@ -155,6 +155,9 @@ func summarize(s raftlock.Status) summary {
 	case health.Problem:
 		if v.text = "no: " + s.Doing; s.Conditions.Has(health.NoQuorum) {
 			v.text = "no: no quorum" + missing + "; " + s.Doing
+		} else if len(s.Conditions) > 1 && s.Conditions.Ready() && s.Conditions.Grants() {
+			s.Conditions = s.Conditions[1:] // a problem can last for weeks, and must not hide a missing voter
+			v.text += "; also " + summarize(s).text
 		}
 	case health.NoQuorum:
 		v.text = "no: no quorum, bring voters back" + missing + "; if they run, this host is cut off; holds stay valid to their deadlines"
