@@ -148,7 +148,10 @@ func plainLease(l raftlock.LockInfo, h raftlock.Holder) string {
 	}
 	line := "lease:    plain, so it outlives its process"
 	if h.LeaseLeft > 0 { // stale reads do not have it
-		line += fmt.Sprintf("; ends in %v unless renewed", max(h.LeaseLeft.Round(time.Second), time.Second))
+		line += fmt.Sprintf("; ends in %v", max(h.LeaseLeft.Round(time.Second), time.Second))
+		if !l.Revoked || len(l.HeldBy) > 1 { // Revoked describes only one of the holders
+			line += " unless renewed"
+		}
 	}
 	if len(l.HeldBy) > 1 {
 		line += ", owner " + quoteName(h.Owner)

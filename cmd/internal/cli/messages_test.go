@@ -41,6 +41,7 @@ func TestGetTellsOfPlainHolds(t *testing.T) {
 		want string
 	}{
 		{raftlock.LockInfo{TTL: 2 * time.Hour, HeldBy: holders{{LeaseLeft: time.Hour + time.Millisecond}}}, lease + "; ends in 1h0m0s unless renewed\n"},
+		{raftlock.LockInfo{TTL: time.Hour, Revoked: true, HeldBy: holders{{LeaseLeft: time.Minute}}}, lease + "; ends in 1m0s\n"},
 		{raftlock.LockInfo{TTL: time.Hour, Stale: true, HeldBy: holders{{}}}, lease + "\n"},
 		{raftlock.LockInfo{TTL: time.Hour, Shared: true, HeldBy: holders{{Session: "0a"}, {Owner: "job", LeaseLeft: time.Minute}, {Process: "gone"}}},
 			lease + "; ends in 1m0s unless renewed, owner job\n"},
