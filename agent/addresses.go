@@ -22,6 +22,8 @@ type Addressing struct {
 	Unresolved func() string
 	// JoinFailed says why the last attempt to join an address in --join failed.
 	JoinFailed func() string
+	// DialProblem says why authentication failed on the last connection to an address.
+	DialProblem func(address string) string
 }
 
 func textOf(describe func() string) string {
@@ -64,6 +66,16 @@ func (a *Agent) whyApart() string {
 		return cmp.Or(a.loopbackProblem(), textOf(a.cfg.Addressing.Unresolved))
 	}
 	return a.loopbackProblem()
+}
+
+// joinAdvice says what to check if this member of a cluster sees no other agent.
+func (a *Agent) joinAdvice() string {
+	if targets := a.cfg.Bootstrap.ForeignTargets; targets != nil {
+		if refusing, _ := targets(); len(refusing) > 0 { // they answer, so the network works
+			return cmp.Or(textOf(a.cfg.Addressing.JoinFailed), checkJoin)
+		}
+	}
+	return a.withFailedJoin(checkJoin)
 }
 
 // withFailedJoin appends to advice why the last join failed, if one did.

@@ -244,7 +244,7 @@ func (a *Agent) Doing() string {
 		}
 		return doing
 	case a.isolated():
-		return seesNobody + cmp.Or(a.whyApart(), a.withFailedJoin(checkJoin))
+		return seesNobody + cmp.Or(a.whyApart(), a.joinAdvice())
 	case len(boot.Clusters) > 1:
 		return "sees more than one cluster in its gossip pool: " + strings.Join(boot.Clusters, " ")
 	}

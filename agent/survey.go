@@ -12,6 +12,7 @@ import (
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/internal/errortext"
 	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -184,14 +185,14 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, li
 	for _, m := range members.Servers {
 		m.Silent = !answered[m.ServerId]
 	}
-	var blocked []string
+	var blocked []membership.Member
 	for _, m := range a.cfg.Gossip.Members() {
 		if !m.Dead && m.ClusterID == a.ClusterID() && !answered[m.ServerID] && slices.Contains(addresses, m.Address) {
-			blocked = append(blocked, m.Name+" at "+m.Address)
+			blocked = append(blocked, m)
 		}
 	}
 	if len(blocked) > 0 {
-		cause := "this agent gets no answer from " + someOf(blocked) + checkPeerPort
+		cause := a.whyNoAnswer(blocked)
 		if len(members.Servers) == 0 {
 			return nil, cause // without a member list, no voter is known to be down
 		}
@@ -203,6 +204,35 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, li
 		obstacle = stuckElection(members.Servers)
 	}
 	return causes, obstacle
+}
+
+// whyNoAnswer describes agents that gossip hears, but that this agent cannot ask. It suspects a firewall only for
+// those that have not failed authentication.
+func (a *Agent) whyNoAnswer(agents []membership.Member) string {
+	var refused, silent, causes []string
+	reason := ""
+	for _, m := range agents {
+		who, problem := m.Name+" at "+m.Address, ""
+		if a.cfg.Addressing.DialProblem != nil {
+			problem = a.cfg.Addressing.DialProblem(m.Address)
+		}
+		if problem == "" {
+			silent = append(silent, who)
+		} else {
+			refused, reason = append(refused, who), cmp.Or(reason, problem)
+		}
+	}
+	if len(refused) > 0 {
+		cause := errortext.ForeignTarget + refused[0] + ": " + reason
+		if len(refused) > 1 {
+			cause += fmt.Sprintf(" (and %d more)", len(refused)-1)
+		}
+		causes = append(causes, cause)
+	}
+	if len(silent) > 0 {
+		causes = append(causes, "this agent gets no answer from "+someOf(silent)+checkPeerPort)
+	}
+	return strings.Join(causes, "; ")
 }
 
 func logEndOf(t *linkpb.TermAnswer) consensus.LogEnd {

@@ -3,6 +3,7 @@ package agent
 import (
 	"testing"
 
+	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -28,6 +29,33 @@ func TestDiskObstacle(t *testing.T) {
 		}
 		if got := new(Agent).diskObstacle(members, "a"); got != want {
 			t.Errorf("%s: %q, want %q", servers, got, want)
+		}
+	}
+}
+
+func TestFailedAuthenticationIsNotBlamedOnTheFirewall(t *testing.T) {
+	agents := []membership.Member{{Name: "a", Address: "a:1"}, {Name: "b", Address: "b:1"}}
+	for want, problems := range map[string]map[string]string{
+		"this agent gets no answer from a at a:1, b at b:1" + checkPeerPort:                           nil,
+		"no connection to a at a:1: unknown CA (and 1 more)":                                          {"a:1": "unknown CA", "b:1": "expired"},
+		"no connection to b at b:1: expired; this agent gets no answer from a at a:1" + checkPeerPort: {"b:1": "expired"},
+	} {
+		a := new(Agent)
+		a.cfg.Addressing.DialProblem = func(address string) string { return problems[address] }
+		if got := a.whyNoAnswer(agents); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestRefusedJoinIsNotBlamedOnTheNetwork(t *testing.T) {
+	const failed = "the last join failed"
+	for want, refusing := range map[string][]string{checkJoin + "; " + failed: nil, failed: {"a:1: another key"}} {
+		a := new(Agent)
+		a.cfg.Addressing.JoinFailed = func() string { return failed }
+		a.cfg.Bootstrap.ForeignTargets = func() ([]string, bool) { return refusing, true }
+		if got := a.joinAdvice(); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

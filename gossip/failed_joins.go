@@ -37,7 +37,9 @@ func (p *Pool) JoinProblem() string {
 		return fmt.Sprintf("the last join of %s failed (%s)", t.describe(failed.at), failed)
 	}
 	if p.isForeign(failed) {
-		return fmt.Sprintf("the last join of %s failed (it does not belong to this cluster)", t.describe(failed.at)) // the log and ForeignTargets have the long text
+		// It may be a host of this cluster with a newer key. The log and ForeignTargets have the long text.
+		return fmt.Sprintf("the last join of %s failed (it answers, but the handshake fails: compare keys and certificates)",
+			t.describe(failed.at))
 	}
 	text := fmt.Sprintf("the last join of %s failed (%s)", t.describe(failed.at), failed)
 	if t.isName() {

@@ -69,7 +69,7 @@ func TestAWrongKeyIsNotBlamedOnThePort(t *testing.T) {
 				return errors.New("no luck")
 			}).run(t.Context())
 			time.Sleep(time.Second)
-			if got := pool.JoinProblem(); !strings.HasSuffix(got, "(it does not belong to this cluster)") {
+			if got := pool.JoinProblem(); !strings.HasSuffix(got, "(it answers, but the handshake fails: compare keys and certificates)") {
 				t.Errorf("--join %s: got %q", join, got)
 			}
 		})
@@ -83,7 +83,7 @@ func TestFailedJoinNamesWhatTheUserWrote(t *testing.T) {
 		syscall.EHOSTUNREACH:   failed + "(no route to host)" + check,
 		os.ErrDeadlineExceeded: failed + "(i/o timeout)" + check,
 		syscall.ECONNREFUSED:   failed + "(connection refused)" + check + "; --join takes the other agent's gossip port (7946 if you give none)",
-		foreign:                failed + "(it does not belong to this cluster)",
+		foreign:                failed + "(it answers, but the handshake fails: compare keys and certificates)",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			cfg, log := DefaultConfig(), new(journal)

@@ -51,7 +51,12 @@ var ErrForeign = errors.New("no common key")
 const (
 	unlessForeign = ", but only if both are meant to be in one cluster" + ifForeign
 	ifForeign     = "; if another cluster has reused an address, keep the keys apart, and remove that address from --join"
+	addKey        = "copy the key file to that host, and start its agent with --key-file" + unlessForeign
 )
+
+// errHungUp is the only ErrForeign that need not be about keys or certificates.
+const errHungUp = foreignError("the peer has closed the connection during the handshake: it may be overloaded " +
+	"or stopping; if its log says that it lacks a key, " + addKey)
 
 // foreignError is an authentication error with its own text. It matches ErrForeign in errors.Is.
 type foreignError string
@@ -72,9 +77,10 @@ func (g *Guard) Dial(ctx context.Context, addr string, dial func(context.Context
 		}
 	}
 	if err != nil {
+		g.noteDial(addr, err)
 		return nil, err
 	}
-	return &dialledConn{Conn: conn, credentials: credentials}, nil
+	return &dialledConn{Conn: conn, guard: g, addr: addr, credentials: credentials}, nil
 }
 
 // proveTo runs the client side of the TLS handshake. On failure it closes conn.
@@ -86,15 +92,13 @@ func (g *Guard) proveTo(ctx context.Context, conn net.Conn, credentials []creden
 		return proved, nil
 	}
 	_ = conn.Close()
-	const addKey = "copy the key file to that host, and start its agent with --key-file" + unlessForeign
 	switch {
 	case errors.As(err, new(tls.RecordHeaderError)):
 		return nil, foreignError("the peer has no key, or is not an agent: " + addKey)
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
 		// Up to 0.11.0, this is all that an agent without a key answers. It must count as foreign, or this
 		// agent could start a second cluster beside it.
-		return nil, foreignError("the peer has closed the connection during the handshake: it may be overloaded " +
-			"or stopping; if its log says that it lacks a key, " + addKey)
+		return nil, errHungUp
 	}
 	return nil, err
 }
@@ -276,6 +280,8 @@ func (c *provedConn) Close() error {
 // ErrForeign.
 type dialledConn struct {
 	net.Conn
+	guard       *Guard
+	addr        string
 	credentials []credential // this agent's, for the error text
 	answered    atomic.Bool
 }
@@ -288,10 +294,13 @@ func (c *dialledConn) Read(p []byte) (int, error) {
 	}
 	if isAlert(err) || n > 0 && p[0] == recordAlert {
 		_ = c.Conn.Close()
-		return 0, refusal(c.credentials)
+		err = refusal(c.credentials)
+		c.guard.noteDial(c.addr, err)
+		return 0, err
 	}
 	if n > 0 {
 		c.answered.Store(true)
+		c.guard.noteDial(c.addr, nil)
 	}
 	return n, err
 }

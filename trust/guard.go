@@ -69,6 +69,8 @@ type Guard struct {
 	certificate *credential // nil: this agent has none
 	changed     chan struct{}
 	connections map[*provedConn]struct{}
+	// failedDials has the results of DialProblem, by address.
+	failedDials map[string]string
 	// keysErr and certificateErr say why the newest files were not loaded.
 	keysErr, certificateErr error
 }
@@ -76,6 +78,7 @@ type Guard struct {
 // Open reads the files. Its error has one line for each problem, beginning with the flag to fix.
 func Open(c Config) (*Guard, error) {
 	g := &Guard{config: c, log: c.Log, plaintext: c.Plaintext || c.KeyFile == "", changed: make(chan struct{}), connections: map[*provedConn]struct{}{}}
+	g.failedDials = map[string]string{}
 	g.refusals.Interval = refusalLogInterval
 	g.largeProofs = undecided.New(largeProofsMax)
 	if g.log == nil {

@@ -162,7 +162,8 @@ func (d *Daemon) advise(err error) error {
 	}
 	for _, lost := range []error{ErrIncomplete, hraft.ErrDamaged, membership.ErrRecord} {
 		if errors.Is(err, lost) {
-			return fmt.Errorf("%w\nnothing was deleted. If the data is lost for good, move %s away and start with an empty directory, as a new server. "+
+			return fmt.Errorf("%w\nthe agent has deleted nothing. "+
+				"If the data is lost for good, move %s away and start with an empty directory, as a new server. "+
 				"If the cluster has other hosts, --join must name one that runs and --expect must not be 1, or this agent may start a second cluster: "+
 				"\"Data that cannot be used\" in recover.md explains the consequences", err, d.opt.DataDir)
 		}
@@ -239,7 +240,7 @@ func (d *Daemon) openAgent() error {
 	cfg.Consensus.ApplyTimeout = max(cfg.Consensus.ApplyTimeout, 3*(cfg.Consensus.HeartbeatTimeout+cfg.Consensus.ElectionTimeout))
 	cfg.Addressing = agent.Addressing{
 		Lost: d.lostAddress, Loopback: d.opt.loopbackRemark(), Outer: d.opt.outerRemark(),
-		Unresolved: d.pool.LookupProblem, JoinFailed: d.pool.JoinProblem,
+		Unresolved: d.pool.LookupProblem, JoinFailed: d.pool.JoinProblem, DialProblem: d.trust.DialProblem,
 	}
 	d.adaptToDev(&cfg)
 	if d.agent, err = agent.New(cfg); err != nil {

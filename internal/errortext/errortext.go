@@ -49,8 +49,9 @@ func (t Text) AfterRetry() string {
 	return t.String()
 }
 
-// ForeignTarget begins the line of the status about a join target that refuses this agent's key. The CLI
-// decides by it whether a key is "on all agents". Released agents and CLIs use these words, so they must stay.
+// ForeignTarget begins the line of the status about a join target or voter that fails authentication. The CLI
+// decides by it whether a key is "on all agents", and whether to suggest starting voters.
+// Released agents and CLIs use these words, so they must stay.
 const ForeignTarget = "no connection to "
 
 // Drained is the problem of a request that an agent refuses during a drain. Its reason is QUEUE_FULL, so clients
