@@ -108,7 +108,9 @@ func nextKeySteps(s Security, seen []Seen, hasQuorum bool) (steps []string) {
 		}
 	}
 	if len(old) > 0 {
-		steps = append(steps, fmt.Sprintf("%s %s: the line of %s can be taken out%s", allHave(len(living)), newest, strings.Join(old, " and "), last))
+		// Gossip forgets an agent that has stopped cleanly, so last cannot name every host.
+		steps = append(steps, fmt.Sprintf("%s %s, which stopped hosts need too: the line of %s can be taken out%s",
+			allHave(len(living)), newest, strings.Join(old, " and "), last))
 	}
 	return steps
 }
@@ -135,12 +137,12 @@ func newestKey(own []string, seen []Seen) (newest string) {
 	return newest
 }
 
-// allHave returns "this agent has" or "all N agents have".
+// allHave returns "this agent has" or "all N running agents have".
 func allHave(agents int) string {
 	if agents == 1 {
 		return "this agent has"
 	}
-	return fmt.Sprintf("all %d agents have", agents)
+	return fmt.Sprintf("all %d running agents have", agents)
 }
 
 // without returns the agents that lack the key with this id.
