@@ -249,6 +249,7 @@ func (v voters) unreadableKeyIsReported() {
 	}
 	h.must("chown", "root", "/etc/raftlock/key")
 	h.await(`warning: /etc/raftlock/key: the user raftlock cannot read it`, "raftlock-sidecar", "config", "check")
+	h.await(`sidecar.yaml: ok for root, but raftlock.service would fail`, "raftlock-sidecar", "config", "check")
 	if _, err := h.run("systemctl", "restart", "raftlock"); err == nil {
 		v.t.Fatal("the agent started")
 	}

@@ -44,13 +44,16 @@ variables and file as for a start.`,
 			if warning := trust.Exposed(f.opt.KeyFile, f.opt.GroupWithoutKey(f.agentGroup())); warning != "" { // a running agent logs this warning itself
 				f.addWarning("%s", f.origins.addOrigin("--key-file "+f.opt.KeyFile+": "+warning))
 			}
-			f.warnOfDeniedFiles(cmd.Flags(), path)
+			verdict := ": ok\n"
+			if f.warnOfDeniedFiles(cmd.Flags(), path) {
+				verdict = ": ok for root, but raftlock.service would fail\n"
+			}
 			f.printWarnings(cmd.ErrOrStderr())
 			if err != nil {
 				return err
 			}
 			read := slices.DeleteFunc([]string{path, f.opt.PolicyFile, f.opt.TenantPort.File}, func(file string) bool { return file == "" })
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: ok\n", cmp.Or(strings.Join(read, ": ok\n"), "no file was read; flags and variables"))
+			_, err = fmt.Fprint(cmd.OutOrStdout(), cmp.Or(strings.Join(read, verdict), "no file was read; flags and variables"), verdict)
 			return asFailure(err)
 		},
 	}

@@ -20,17 +20,18 @@ const serviceUser = "raftlock"
 
 // warnOfDeniedFiles adds a warning for each existing file that the service's user cannot use. Root
 // can use all, so its check would otherwise pass. They are no errors, because the agent may run as
-// somebody else.
-func (f *flags) warnOfDeniedFiles(s *pflag.FlagSet, settingsFile string) {
+// somebody else. It reports whether there is such a file.
+func (f *flags) warnOfDeniedFiles(s *pflag.FlagSet, settingsFile string) (denied bool) {
 	if os.Geteuid() != 0 || f.opt.Dev {
-		return
+		return false
 	}
 	who, err := credentialOf(serviceUser)
 	if err != nil {
-		return // the service is not installed
+		return false // the service is not installed
 	}
 	check := func(path string, need access) {
 		if need.deniedTo(who, path) {
+			denied = true
 			f.addWarning("%s: the user %s cannot %s it, so raftlock.service would fail: change the owner or the mode, also of the directories above it",
 				path, serviceUser, need.verb)
 		}
@@ -46,6 +47,7 @@ func (f *flags) warnOfDeniedFiles(s *pflag.FlagSet, settingsFile string) {
 	if f.opt.DataDir != daemon.DefaultOptions().DataDir { // systemd sets the owner of that one
 		check(f.opt.DataDir, writeAccess)
 	}
+	return denied
 }
 
 // agentGroup returns the group in which the agent is expected to run. Root checks the settings on
