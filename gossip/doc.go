@@ -24,8 +24,7 @@
 //   - Agents find each other as long as one join target can be reached. This is true
 //     after a full outage, after a partition, and after all addresses have changed.
 //     Names are resolved again at each attempt. Join adds an agent that is no target.
-//   - A pool of more than 90 agents dials a missing target about 7.5 times a second in all, if all of
-//     them have that target.
+//   - More than 90 agents with the same targets dial a missing one about 7.5 times a second in all.
 //   - What unknown nodes say is limited in size and checked before it is returned or
 //     logged.
 //   - If there is a Guard, only agents that it accepts take part. A connection has 5 s to

@@ -31,6 +31,7 @@ const (
 	tagRole        = "r"
 	tagKeys        = "k"
 	tagExpect      = "e"
+	tagJoinList    = "j"
 )
 
 // These roles are published. Which agents vote is decided by Raft's configuration. Newer agents
@@ -53,6 +54,8 @@ type metadata struct {
 	forwarder, noRaft   bool
 	keys                keyIDs
 	expect              int
+	// joinList is a checksum of the join targets. It is 0 up to 0.12.0.
+	joinList uint32
 }
 
 func (c metadata) tags() map[string]string {
@@ -69,6 +72,9 @@ func (c metadata) tags() map[string]string {
 	}
 	if c.expect != 0 {
 		tags[tagExpect] = strconv.Itoa(c.expect)
+	}
+	if c.joinList != 0 {
+		tags[tagJoinList] = strconv.FormatUint(uint64(c.joinList), 16)
 	}
 	if c.forwarder {
 		tags[tagRole] = roleForwarder
@@ -100,7 +106,9 @@ func readMetadata(m *serf.Member) (metadata, error) {
 		noRaft:    m.Tags[tagRole] == roleNoRaft,
 		keys:      readKeyIDs(m.Tags[tagKeys]),
 	}
-	c.expect, _ = strconv.Atoi(m.Tags[tagExpect]) // optional
+	c.expect, _ = strconv.Atoi(m.Tags[tagExpect])                 // optional
+	joinList, _ := strconv.ParseUint(m.Tags[tagJoinList], 16, 32) // optional
+	c.joinList = uint32(joinList)
 	var err error
 	if c.incarnation, err = strconv.ParseUint(m.Tags[tagIncarnation], 16, 64); err != nil {
 		return metadata{}, errors.New("the member's incarnation tag is not a number")

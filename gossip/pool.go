@@ -102,6 +102,7 @@ func New(cfg Config) (*Pool, error) {
 			address:     cfg.PeerAddress,
 			forwarder:   cfg.Forwarder,
 			expect:      cfg.Expect,
+			joinList:    checksumOf(cfg.Join),
 		}},
 	}
 	if p.guard == nil {

@@ -2,13 +2,15 @@ package gossip
 
 import (
 	"context"
+	"hash/crc32"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 )
 
-// Each join transfers the whole pool, and all agents have the same targets. So the agents of a large pool take turns
-// at dialling a missing target, at random, and its load does not grow with the pool.
+// Each join transfers the whole pool. So many agents with the same targets take turns at dialling a missing one, at
+// random, and its load does not grow with the pool.
 //
 // Danger: a seed that has lost its disk founds a second cluster unless somebody joins it within 3 s. The rate must
 // stay high enough for that, whatever happens to the pool.
@@ -23,11 +25,20 @@ const (
 	turnsAtLoss = 16
 )
 
-// large reports whether the agents of this pool take turns. Those that are still looking for a cluster never do.
-func (v *view) large() bool { return v.living() > smallPoolMax && !v.noCluster }
+// large reports whether agents of this pool may take turns. Those that are still looking for a cluster never do.
+func (v *view) large() bool { return v.others+1 > smallPoolMax && !v.noCluster }
 
-// living returns the number of living agents, this one included.
-func (v *view) living() int { return v.others + 1 }
+// diallers returns how many living agents, this one included, share its turns. An agent with other targets would
+// leave its turns unused. One of an older release does not say which it has, and counts.
+func (v *view) diallers() int { return v.others + 1 - v.otherJoinLists }
+
+// takesTurns reports whether this agent leaves most of its dials to others.
+func (v *view) takesTurns() bool { return v.large() && v.diallers() > smallPoolMax }
+
+// checksumOf identifies a list of join targets, whatever its order. It is never 0.
+func checksumOf(targets []string) uint32 {
+	return max(crc32.ChecksumIEEE([]byte(strings.Join(slices.Sorted(slices.Values(targets)), ","))), 1)
+}
 
 // takeTurns joins a target's missing addresses whenever it is this agent's turn, until ctx ends. It resolves the
 // name at each turn, so the pool finds a new address as quickly as an old one.
@@ -35,9 +46,9 @@ func (j *joiner) takeTurns(ctx context.Context, t target, random *rand.Rand) {
 	for ctx.Err() == nil {
 		v := j.pool.view.Load()
 		var turn <-chan time.Time
-		if v.large() {
+		if v.takesTurns() {
 			// An exponential delay has no memory, so drawing it again for each new view keeps the rate.
-			seconds := random.ExpFloat64() * float64(v.living()) / turnsPerSecond
+			seconds := random.ExpFloat64() * float64(v.diallers()) / turnsPerSecond
 			turn = time.After(time.Duration(seconds * float64(time.Second)))
 		}
 		select {
@@ -55,7 +66,7 @@ func (j *joiner) takeTurns(ctx context.Context, t target, random *rand.Rand) {
 func (j *joiner) dialsOutOfTurn(l targetAddresses, lost bool, random *rand.Rand) bool {
 	v := j.pool.view.Load()
 	switch {
-	case !v.large():
+	case !v.takesTurns():
 		return true
 	case j.pool.probesFail():
 		// The pool may be far smaller than the view says: gossip needs hours to find thousands of agents dead.
@@ -67,5 +78,5 @@ func (j *joiner) dialsOutOfTurn(l targetAddresses, lost bool, random *rand.Rand)
 		// The status would forget it otherwise. Such a dial ends before the transfer.
 		return true
 	}
-	return lost && random.IntN(v.living()) < turnsAtLoss
+	return lost && random.IntN(v.diallers()) < turnsAtLoss
 }

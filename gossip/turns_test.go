@@ -14,6 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/serf/serf"
+
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
@@ -289,6 +291,37 @@ func (s *story) seeDead(addresses ...string) {
 		s.pool.seen[i].alive = !dead[m.gossip]
 	}
 	s.pool.updateViewLocked()
+}
+
+// Agents with other targets do not dial this one, so a wiped seed that few agents name would not be found in time.
+func TestOnlyAgentsWithTheSameTargetsShareTurns(t *testing.T) {
+	const pool, minutes = 300, 30
+	for _, row := range []struct {
+		same        int
+		least, most float64 // dials a second, by all of them
+	}{{30, 0.8, 1.2}, {100, 5, 10}} {
+		joins(t, []string{seedA, seedB}, func(t *testing.T, s *story) {
+			var members []serf.Member
+			for i, address := range manyAddresses(pool - 1) {
+				c := metadata{name: fmt.Sprint("m", i), incarnation: 1, address: "10.0.0.1:7950", clusterID: "c"}
+				c.joinList = checksumOf([]string{seedB, seedC})
+				if i+1 < row.same {
+					c.joinList = checksumOf([]string{seedB, seedA})
+				}
+				ip := at(address)
+				members = append(members,
+					serf.Member{Name: c.node(), Tags: c.tags(), Status: serf.StatusAlive, Addr: ip.Addr().AsSlice(), Port: ip.Port()})
+			}
+			s.pool.updateView(members, newInvalidTags(s.pool.log))
+			time.Sleep(2 * time.Minute)
+			s.dials()
+			time.Sleep(minutes * time.Minute)
+			rate := float64(len(s.dials())*row.same) / 2 / (minutes * 60)
+			if rate < row.least || rate > row.most {
+				t.Errorf("%d agents dial a target %.1f times a second, want %v to %v", row.same, rate, row.least, row.most)
+			}
+		})
+	}
 }
 
 func TestFirstJoinOfALargePoolIsNotDelayed(t *testing.T) {

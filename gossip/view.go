@@ -90,6 +90,8 @@ type view struct {
 	reachable map[netip.AddrPort]bool
 	// others is the number of living nodes without this one.
 	others int
+	// otherJoinLists is how many of those are known to have other join targets than this agent.
+	otherJoinLists int
 	// noCluster is true if no living node, this one included, belongs to a cluster.
 	noCluster bool
 	// runsRaft is true if this agent has published that it is a voter or a standby.
@@ -133,6 +135,9 @@ func newView(self sighting, seen []sighting, reachable map[netip.AddrPort]bool) 
 		}
 		if s.alive {
 			v.others++
+			if s.metadata.joinList != 0 && s.metadata.joinList != self.metadata.joinList {
+				v.otherJoinLists++
+			}
 			v.noCluster = v.noCluster && s.metadata.clusterID == ""
 			v.claims[s.metadata.serverID] = append(v.claims[s.metadata.serverID], s.metadata.address)
 		}
