@@ -17,7 +17,6 @@ import (
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	"github.com/raftlock/raftlock/internal/briefstatus"
 	"github.com/raftlock/raftlock/internal/detourtext"
-	"github.com/raftlock/raftlock/internal/errortext"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -324,7 +323,6 @@ func repair(s raftlock.Status, v summary) []string {
 	case certificateExpired(s) && (len(v.gone) > 0 || s.Conditions.Has(health.NoQuorum)): // the voters may all run
 		return []string{"renew the expired certificates, on all hosts: see docs/security.md#certificates-of-your-own"}
 	case detourtext.Is(s.Starting) && slices.Equal(v.gone, []string{s.Agent}): // the outlook has the advice
-	case len(v.gone) == 0 && strings.HasPrefix(s.Doing, errortext.ForeignTarget): // voters run, but fail authentication
 	case len(v.gone) > 0 && s.HasQuorum:
 		return []string{
 			"start the missing voters; for a dead host see docs/hosts.md#remove-a-dead-host" + orKubernetes,

@@ -18,13 +18,3 @@ func TestStatusDoesNotBlameVotersForAnExpiredCertificate(t *testing.T) {
 		}
 	}
 }
-
-func TestStatusDoesNotSayToStartVotersThatFailAuthentication(t *testing.T) {
-	s := raftlock.Status{
-		ClusterID: "c", Conditions: health.Verdict{health.Problem, health.NoQuorum},
-		Doing: "no connection to n1 at 10.0.0.1:7950: the peer's certificate is refused",
-	}
-	if got := repair(s, summarize(s)); len(got) != 0 {
-		t.Errorf("got %q", got)
-	}
-}
