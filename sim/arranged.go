@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -19,6 +20,14 @@ const standbysWanted = 2
 // present returns the members whose hosts are not lost.
 func (c *Cluster) present() []*Member {
 	return slices.DeleteFunc(c.Members(), func(m *Member) bool { return m.Host.Lost() })
+}
+
+// anyPresent picks a member whose host is not lost, or any member while all are.
+func (c *Cluster) anyPresent(rng *rand.Rand) *Member {
+	if present := c.present(); len(present) > 0 {
+		return one(rng, present)
+	}
+	return one(rng, c.Members())
 }
 
 // has reports whether the member's disk has the data of a Raft server.

@@ -176,7 +176,7 @@ func (x *strike) leader() *Member {
 // holder returns the member on whose host keptLock is held, and the TTL of the holder's
 // session. If nobody holds it, it is a random member.
 func (x *strike) holder() (*Member, time.Duration) {
-	anybody := one(x.rng, x.s.c.present())
+	anybody := x.s.c.anyPresent(x.rng)
 	info := x.s.lockInfo(keptLock)
 	for _, m := range x.s.c.everybody() {
 		if m.name == info.Holder.GetAgent() {

@@ -59,7 +59,7 @@ func (s *Schedule) share(n int) {
 func (s *Schedule) revokeSharers() {
 	rng := s.c.W.Rand("operator")
 	for ; s.stop.Err() == nil; s.rest(rng, 2*time.Second) {
-		info, via := s.lockInfo(sharedLock), one(rng, s.c.present())
+		info, via := s.lockInfo(sharedLock), s.c.anyPresent(rng)
 		if len(info.HeldBy) == 0 || !via.Host.Up() {
 			continue
 		}
