@@ -305,14 +305,19 @@ func (h *host) sandbox(t *testing.T) {
 			t.Errorf("the agent does not say %s", want)
 		}
 	}
-	// A systemd that may not raise the limit to 64 MiB gives the agent less. The sandbox must never be the obstacle.
-	h.until("the agent has asked the kernel to lock its program", func() error {
+	// A systemd that may not raise the limit to 64 MiB gives the agent less, and the agent then makes no call.
+	// The sandbox must never be the obstacle.
+	h.until("the agent has locked its program, or found its limit too low", func() error {
 		log := h.must("cat", "/run/agent.log")
-		if !strings.Contains(log, "locked the program in memory") && !strings.Contains(log, "MiB: cannot allocate memory") {
+		if !strings.Contains(log, "locked the program in memory") && !strings.Contains(log, "the agent may lock ") {
 			return errors.New("it has not, or the call was forbidden")
 		}
 		return nil
 	})
+	allowed := h.must("systemctl", "show", "--property=SystemCallFilter", "--value", "raftlock.service")
+	if strings.HasPrefix(allowed, "~") || !strings.Contains(allowed, " mlock ") {
+		t.Errorf("the unit's filter does not allow mlock: %s", allowed)
+	}
 }
 
 // hold takes a lock in a process of another user, until the test ends.
