@@ -22,9 +22,9 @@ func (c *Cluster) present() []*Member {
 	return slices.DeleteFunc(c.Members(), func(m *Member) bool { return m.Host.Lost() })
 }
 
-// anyPresent picks a member whose host is not lost, or any member while all are.
-func (c *Cluster) anyPresent(rng *rand.Rand) *Member {
-	if present := c.present(); len(present) > 0 {
+// pick returns one of the present members at random, or any member while all hosts are lost.
+func (c *Cluster) pick(rng *rand.Rand, present []*Member) *Member {
+	if len(present) > 0 {
 		return one(rng, present)
 	}
 	return one(rng, c.Members())

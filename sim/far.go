@@ -72,7 +72,7 @@ func (s *Schedule) burst(n int, around time.Duration) {
 	trip := 2 * s.c.cfg.DelayMost
 	s.sleep(around - burstTrips*trip - s.c.W.Now())
 	rng := s.c.W.Rand(fmt.Sprint("burst/", n))
-	a := s.c.StartApp(one(rng, s.c.everybody()), fmt.Sprint("app-burst", n))
+	a := s.c.StartApp(s.c.pick(rng, s.c.everybody()), fmt.Sprint("app-burst", n))
 	defer a.Kill()
 	ctx, cancel := context.WithTimeout(s.stop, 2*burstTrips*trip)
 	defer cancel()

@@ -415,7 +415,7 @@ func (s *Schedule) lockInfo(lock string) (info fsm.LockInfo) {
 
 // revoke takes a lock from its current holder. The command is sent through a random agent.
 func (x *strike) revoke(lock string, now bool) {
-	via, info := x.hits(x.s.c.anyPresent(x.rng)), x.s.lockInfo(lock)
+	via, info := x.hits(x.s.c.pick(x.rng, x.s.c.present())), x.s.lockInfo(lock)
 	token := info.Holder.GetToken()
 	if token == 0 || via.Agent() == nil || !via.Host.Up() {
 		return

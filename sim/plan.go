@@ -162,7 +162,7 @@ func (x *strike) hits(m *Member) *Member {
 
 func (x *strike) voter() *Member     { return x.hits(one(x.rng, x.s.c.voters())) }
 func (x *strike) forwarder() *Member { return x.hits(one(x.rng, x.s.c.Forwarders)) }
-func (x *strike) member() *Member    { return x.hits(one(x.rng, x.s.c.everybody())) }
+func (x *strike) member() *Member    { return x.hits(x.s.c.pick(x.rng, x.s.c.everybody())) }
 
 // leader returns the leader, or a random voter if there is none.
 func (x *strike) leader() *Member {
@@ -176,7 +176,7 @@ func (x *strike) leader() *Member {
 // holder returns the member on whose host keptLock is held, and the TTL of the holder's
 // session. If nobody holds it, it is a random member.
 func (x *strike) holder() (*Member, time.Duration) {
-	anybody := x.s.c.anyPresent(x.rng)
+	anybody := x.s.c.pick(x.rng, x.s.c.present())
 	info := x.s.lockInfo(keptLock)
 	for _, m := range x.s.c.everybody() {
 		if m.name == info.Holder.GetAgent() {

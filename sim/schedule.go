@@ -360,7 +360,7 @@ func (s *Schedule) Counts() bool {
 func (s *Schedule) employ() {
 	name := fmt.Sprintf("app%d", s.names.Add(1))
 	rng := s.c.W.Rand("worker/" + name)
-	a := s.c.StartApp(one(rng, s.c.everybody()), name)
+	a := s.c.StartApp(s.c.pick(rng, s.c.everybody()), name)
 	s.workers.Go(func() {
 		if s.speaksLines(name) {
 			s.workByLines(a, rng)

@@ -82,7 +82,7 @@ func (s *Schedule) watch(ctx context.Context) {
 	rng, w := s.c.W.Rand("watcher"), &watcher{c: s.c, prefix: mixedPrefix}
 	for ctx.Err() == nil {
 		some, cancel := context.WithTimeout(ctx, time.Duration(rng.Int64N(int64(20*time.Second))))
-		w.follow(some, s.c.anyPresent(rng))
+		w.follow(some, s.c.pick(rng, s.c.present()))
 		cancel()
 		time.Sleep(100 * time.Millisecond)
 	}
