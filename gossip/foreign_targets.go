@@ -45,7 +45,7 @@ func (s *foreignTargets) note(t target, at netip.AddrPort, isForeign bool, err e
 	known.why, known.answered = t.describe(at)+": "+err.Error(), now
 	if now.Sub(known.warned) >= foreignWarningInterval {
 		known.warned = now
-		message := "a join target does not belong to this cluster"
+		message := "a join target does not belong to this cluster, or a key or CA is outdated on one of the two hosts"
 		if outsideValidity(err) {
 			message = "cannot join, because a certificate has expired or is not valid yet"
 		}
