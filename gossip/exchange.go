@@ -16,9 +16,13 @@ import (
 // peer.
 var exchangePauses = []time.Duration{time.Second, time.Second, 2 * time.Second, 4 * time.Second, 8 * time.Second}
 
-// cutCheckInterval is how often an agent checks whether it is cut off. A large pool needs longer than that to declare
-// an agent dead and stop telling it so.
-const cutCheckInterval = 10 * time.Second
+const (
+	// catchUpInterval is how often an agent checks whether it may have missed news. A large pool needs longer than
+	// that to declare an agent dead and stop telling it so.
+	catchUpInterval = 10 * time.Second
+	// arrivalsMax is how many new members gossip can announce to all agents in that interval.
+	arrivalsMax = 20
+)
 
 // exchanger runs a few extra full state syncs (push/pull) with random agents, after this agent
 // has found its first peer.
@@ -49,19 +53,27 @@ func (s *exchanger) run(ctx context.Context) {
 	}
 }
 
-// returnAfterCuts syncs with a random agent each time that this one was cut off from a large pool, until ctx ends.
+// catchUp syncs with a random agent each time that this one may have missed news of a large pool, until ctx ends.
+// Serf's own sync would repair that only after minutes. There are two causes:
 //
-// The pool has then declared this agent dead. But this agent finds only one death in 8 s, so it still takes its join
-// targets for members, and does not dial them. Serf's own sync would bring it back only after minutes.
-func (s *exchanger) returnAfterCuts(ctx context.Context) {
-	wasCut := false
-	for sleep(ctx, jitter(s.rand, cutCheckInterval)) {
+//   - This agent was cut off, and the pool has declared it dead. It finds only one death in 8 s itself, so it still
+//     takes its join targets for members, and does not dial them.
+//   - Many members arrive at once, as when two halves merge. Gossip then loses a part of the news.
+func (s *exchanger) catchUp(ctx context.Context) {
+	due, othersBefore := 0, s.pool.view.Load().others
+	for sleep(ctx, jitter(s.rand, catchUpInterval)) {
+		v, cutOff := s.pool.view.Load(), s.pool.probesFail()
 		switch {
-		case s.pool.probesFail():
-			wasCut = wasCut || s.pool.view.Load().large()
-		case wasCut:
-			wasCut = s.exchange() != nil
+		case !v.large():
+		case v.others > othersBefore+arrivalsMax:
+			due = 2 // the last arrivals may come after the first sync
+		case cutOff:
+			due = max(due, 1)
 		}
+		if due > 0 && !cutOff && s.exchange() == nil {
+			due--
+		}
+		othersBefore = v.others
 	}
 }
 

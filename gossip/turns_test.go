@@ -358,7 +358,7 @@ func TestAgentReturnsAfterACut(t *testing.T) {
 			s.see(all...)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			go newExchanger(s.pool, s.dial).returnAfterCuts(ctx)
+			go newExchanger(s.pool, s.dial).catchUp(ctx)
 			time.Sleep(time.Minute)
 			s.probesFail.Store(true)
 			time.Sleep(time.Minute)
@@ -379,6 +379,42 @@ func TestAgentReturnsAfterACut(t *testing.T) {
 			if made := s.dials(); len(made) != want {
 				t.Errorf("among %d, it synced with %v, want %d", others, made, want)
 			}
+		})
+	}
+}
+
+func TestAgentCatchesUpAfterManyArrivals(t *testing.T) {
+	for name, row := range map[string]struct{ before, after, syncs int }{
+		"two halves merge":      {100, 200, 2},
+		"two small ones merge":  {50, 100, 2},
+		"the pool stays small":  {40, smallPoolMax - 1, 0},
+		"a few agents are new":  {200, 200 + arrivalsMax, 0},
+		"half of the pool dies": {200, 100, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			joins(t, nil, func(t *testing.T, s *story) {
+				all := manyAddresses(200 + arrivalsMax)
+				s.set(func() {
+					for _, address := range all {
+						s.answer[address] = true
+					}
+				})
+				s.pool.Publish("s", "c", true)
+				s.see(all[:row.before]...)
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				go newExchanger(s.pool, s.dial).catchUp(ctx)
+				time.Sleep(time.Minute)
+				s.see(all[:row.after]...)
+				time.Sleep(25 * time.Second)
+				if made := s.dials(); len(made) != row.syncs {
+					t.Errorf("it synced with %v, want %d syncs", made, row.syncs)
+				}
+				time.Sleep(time.Hour)
+				if made := s.dials(); len(made) > 0 {
+					t.Errorf("it went on to sync with %v", made)
+				}
+			})
 		})
 	}
 }
