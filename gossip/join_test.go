@@ -93,7 +93,7 @@ func (s *story) see(addresses ...string) {
 	var members []serf.Member
 	for _, a := range addresses {
 		ip := at(a)
-		c := metadata{name: "m" + ip.Addr().String(), incarnation: 1, address: "10.0.0.1:7950"}
+		c := metadata{name: "m" + ip.Addr().String(), incarnation: 1, address: "10.0.0.1:7950", joinList: checksumOf(s.pool.cfg.Join)}
 		members = append(members, serf.Member{Name: c.node(), Tags: c.tags(), Status: serf.StatusAlive, Addr: ip.Addr().AsSlice(), Port: ip.Port()})
 	}
 	s.pool.updateView(members, newInvalidTags(s.pool.log))

@@ -298,13 +298,14 @@ func TestOnlyAgentsWithTheSameTargetsShareTurns(t *testing.T) {
 	const pool, minutes = 300, 30
 	for _, row := range []struct {
 		same        int
-		least, most float64 // dials a second, by all of them
-	}{{30, 0.8, 1.2}, {100, 5, 10}} {
+		others      uint32  // their checksum: 0.12.0 has none
+		least, most float64 // dials a second, by all with the same targets
+	}{{30, checksumOf([]string{seedB, seedC}), 0.8, 1.2}, {100, checksumOf([]string{seedB, seedC}), 5, 10}, {100, 0, 5, 10}} {
 		joins(t, []string{seedA, seedB}, func(t *testing.T, s *story) {
 			var members []serf.Member
 			for i, address := range manyAddresses(pool - 1) {
 				c := metadata{name: fmt.Sprint("m", i), incarnation: 1, address: "10.0.0.1:7950", clusterID: "c"}
-				c.joinList = checksumOf([]string{seedB, seedC})
+				c.joinList = row.others
 				if i+1 < row.same {
 					c.joinList = checksumOf([]string{seedB, seedA})
 				}

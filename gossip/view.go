@@ -90,7 +90,7 @@ type view struct {
 	reachable map[netip.AddrPort]bool
 	// others is the number of living nodes without this one.
 	others int
-	// otherJoinLists is how many of those are known to have other join targets than this agent.
+	// otherJoinLists is how many of those may have other join targets than this agent.
 	otherJoinLists int
 	// noCluster is true if no living node, this one included, belongs to a cluster.
 	noCluster bool
@@ -135,7 +135,7 @@ func newView(self sighting, seen []sighting, reachable map[netip.AddrPort]bool) 
 		}
 		if s.alive {
 			v.others++
-			if s.metadata.joinList != 0 && s.metadata.joinList != self.metadata.joinList {
+			if s.metadata.joinList != self.metadata.joinList {
 				v.otherJoinLists++
 			}
 			v.noCluster = v.noCluster && s.metadata.clusterID == ""
