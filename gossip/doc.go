@@ -54,8 +54,8 @@
 //   - watchMembers copies Serf's members into the view when they change;
 //   - sendMetadata passes published values to Serf, which waits until they are broadcast;
 //   - the joiner has two for each join target;
-//   - the exchanger syncs the full state with a few other agents, soon after
-//     this agent has found any, and with one after this agent was cut off from a large pool;
+//   - the exchanger has two that sync the full state with other agents: one soon after
+//     this agent has found any, and one when it may have missed news of a large pool;
 //   - watchKeys publishes the ids of this agent's keys when they change;
 //   - the transport has one that unseals packets, one that accepts connections, and one for
 //     each connection that has not authenticated yet.

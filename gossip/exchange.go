@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -22,63 +23,78 @@ const (
 	catchUpInterval = 10 * time.Second
 	// arrivalsMax is how many new members gossip can announce to all agents in that interval.
 	arrivalsMax = 20
+	// probeInterval is memberlist's. Its next probe may already hide a failed one.
+	probeInterval = time.Second
 )
 
-// exchanger runs a few extra full state syncs (push/pull) with random agents, after this agent
-// has found its first peer.
-//
-// This speeds up a cluster's first start. Serf scales its retransmits with the pool's current size,
-// so while many agents start together, some updates miss some agents. Serf's own sync repairs that
-// only every 30 seconds.
+// exchanger runs extra full state syncs (push/pull) with random agents, when gossip may have lost news. Serf's own
+// sync repairs that only every 30 seconds, and in a large pool after minutes.
 type exchanger struct {
 	pool *Pool
 	dial func(address string) error
-	rand *rand.Rand
 }
 
 func newExchanger(p *Pool, dial func(string) error) *exchanger {
-	return &exchanger{pool: p, dial: dial, rand: rand.New(rand.NewPCG(p.cfg.Incarnation, 1))}
+	return &exchanger{pool: p, dial: dial}
 }
 
 func (s *exchanger) run(ctx context.Context) {
+	var work sync.WaitGroup
+	work.Go(func() { s.syncAtStart(ctx, rand.New(rand.NewPCG(s.pool.cfg.Incarnation, 1))) })
+	work.Go(func() { s.catchUp(ctx, rand.New(rand.NewPCG(s.pool.cfg.Incarnation, 2))) })
+	work.Wait()
+}
+
+// syncAtStart syncs a few times whenever this agent has found its first peer, until ctx ends.
+//
+// This speeds up a cluster's first start. Serf scales its retransmits with the pool's current size,
+// so while many agents start together, some updates miss some agents.
+func (s *exchanger) syncAtStart(ctx context.Context, random *rand.Rand) {
 	for ctx.Err() == nil {
 		s.await(ctx, func(v *view) bool { return v.others > 0 })
 		for _, pause := range exchangePauses {
-			if !sleep(ctx, jitter(s.rand, pause)) {
+			if !sleep(ctx, jitter(random, pause)) {
 				return
 			}
-			_ = s.exchange() // the next one makes up for it
+			_ = s.exchange(random) // the next one makes up for it
 		}
 		s.await(ctx, func(v *view) bool { return v.others == 0 })
 	}
 }
 
-// catchUp syncs with a random agent each time that this one may have missed news of a large pool, until ctx ends.
-// Serf's own sync would repair that only after minutes. There are two causes:
+// catchUp syncs each time that this agent may have missed news of a large pool, until ctx ends. There are two causes:
 //
-//   - This agent was cut off, and the pool has declared it dead. It finds only one death in 8 s itself, so it still
-//     takes its join targets for members, and does not dial them.
+//   - This agent was cut off, and the pool may have declared it dead. It finds only one death in 8 s itself, so it
+//     still takes its join targets for members, and does not dial them.
 //   - Many members arrive at once, as when two halves merge. Gossip then loses a part of the news.
-func (s *exchanger) catchUp(ctx context.Context) {
-	due, othersBefore := 0, s.pool.view.Load().others
-	for sleep(ctx, jitter(s.rand, catchUpInterval)) {
-		v, cutOff := s.pool.view.Load(), s.pool.probesFail()
-		switch {
-		case !v.large():
-		case v.others > othersBefore+arrivalsMax:
+func (s *exchanger) catchUp(ctx context.Context, random *rand.Rand) {
+	due, othersBefore := 0, 0
+	for ctx.Err() == nil {
+		s.await(ctx, (*view).large)
+		wasCut := s.probesFailDuring(ctx, jitter(random, catchUpInterval))
+		others := s.pool.view.Load().others
+		if others > othersBefore+arrivalsMax {
 			due = 2 // the last arrivals may come after the first sync
-		case cutOff:
+		} else if wasCut {
 			due = max(due, 1)
 		}
-		if due > 0 && !cutOff && s.exchange() == nil {
+		othersBefore = others
+		if due > 0 && ctx.Err() == nil && !s.pool.probesFail() && s.exchange(random) == nil {
 			due--
 		}
-		othersBefore = v.others
 	}
 }
 
+// probesFailDuring waits for d, and reports whether a probe has failed meanwhile.
+func (s *exchanger) probesFailDuring(ctx context.Context, d time.Duration) (failed bool) {
+	for ; d > 0 && sleep(ctx, min(d, probeInterval)); d -= probeInterval {
+		failed = failed || s.pool.probesFail()
+	}
+	return failed
+}
+
 // exchange syncs with a random living agent, if there is one.
-func (s *exchanger) exchange() error {
+func (s *exchanger) exchange(random *rand.Rand) error {
 	v := s.pool.view.Load()
 	own := s.pool.gossipAddress()
 	others := slices.SortedFunc(maps.Keys(v.reachable), netip.AddrPort.Compare)
@@ -86,7 +102,7 @@ func (s *exchanger) exchange() error {
 	if len(others) == 0 {
 		return nil
 	}
-	with := others[s.rand.IntN(len(others))].String()
+	with := others[random.IntN(len(others))].String()
 	err := s.dial(with)
 	if err != nil {
 		s.pool.log.Debug("exchange failed", slog.String(key.Address, with), slog.Any(key.Error, err))

@@ -274,7 +274,6 @@ func (p *Pool) Run(ctx context.Context) error {
 	}
 	work.Go(func() { newJoiner(p, dial).run(ctx) })
 	work.Go(func() { newExchanger(p, dial).run(ctx) })
-	work.Go(func() { newExchanger(p, dial).catchUp(ctx) })
 	p.serf = s
 	close(p.ready)
 	work.Wait()

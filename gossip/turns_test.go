@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net/netip"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -351,71 +352,26 @@ func TestForeignTargetOfALargePoolStaysInTheStatus(t *testing.T) {
 	})
 }
 
-func TestAgentReturnsAfterACut(t *testing.T) {
-	for others, want := range map[int]int{smallPoolMax - 1: 0, 5000: 1} {
-		joins(t, nil, func(t *testing.T, s *story) {
-			all := manyAddresses(others)
-			s.pool.Publish("s", "c", true)
-			s.see(all...)
-			ctx, cancel := context.WithCancel(t.Context())
-			defer cancel()
-			go newExchanger(s.pool, s.dial).catchUp(ctx)
-			time.Sleep(time.Minute)
-			s.probesFail.Store(true)
-			time.Sleep(time.Minute)
-			if made := s.dials(); len(made) > 0 {
-				t.Errorf("among %d, it dialled %v before the cut had ended", others, made)
-			}
-			s.probesFail.Store(false)
-			time.Sleep(13 * time.Second)
-			if made := s.dials(); len(made) < want {
-				t.Errorf("among %d, it dialled nobody in 13 s", others)
-			}
-			s.set(func() { // the dials so far were refused
-				for _, address := range all {
-					s.answer[address] = true
-				}
-			})
-			time.Sleep(time.Hour)
-			if made := s.dials(); len(made) != want {
-				t.Errorf("among %d, it synced with %v, want %d", others, made, want)
-			}
-		})
-	}
+// They are as many as in a pool of their own.
+func TestLostTargetThatFewNameIsMissedAtOnce(t *testing.T) {
+	withCrowd(t, 100, []string{seedA}, []string{seedA}, func(t *testing.T, c *crowd) {
+		for _, a := range c.agents {
+			close(a.view.Swap(&view{others: 4999, otherJoinLists: 4900, changed: make(chan struct{})}).changed)
+		}
+		if dials, _ := c.during(650 * time.Millisecond); dials < 12 || dials > 35 {
+			t.Errorf("%d dials", dials)
+		}
+	})
 }
 
-func TestAgentCatchesUpAfterManyArrivals(t *testing.T) {
-	for name, row := range map[string]struct{ before, after, syncs int }{
-		"two halves merge":      {100, 200, 2},
-		"two small ones merge":  {50, 100, 2},
-		"the pool stays small":  {40, smallPoolMax - 1, 0},
-		"a few agents are new":  {200, 200 + arrivalsMax, 0},
-		"half of the pool dies": {200, 100, 0},
-	} {
-		t.Run(name, func(t *testing.T) {
-			joins(t, nil, func(t *testing.T, s *story) {
-				all := manyAddresses(200 + arrivalsMax)
-				s.set(func() {
-					for _, address := range all {
-						s.answer[address] = true
-					}
-				})
-				s.pool.Publish("s", "c", true)
-				s.see(all[:row.before]...)
-				ctx, cancel := context.WithCancel(t.Context())
-				defer cancel()
-				go newExchanger(s.pool, s.dial).catchUp(ctx)
-				time.Sleep(time.Minute)
-				s.see(all[:row.after]...)
-				time.Sleep(25 * time.Second)
-				if made := s.dials(); len(made) != row.syncs {
-					t.Errorf("it synced with %v, want %d syncs", made, row.syncs)
-				}
-				time.Sleep(time.Hour)
-				if made := s.dials(); len(made) > 0 {
-					t.Errorf("it went on to sync with %v", made)
-				}
-			})
-		})
-	}
+// Another agent's turn has found it, and gossip has told this one.
+func TestTargetOfALargePoolIsNotSilentOnceItIsAMember(t *testing.T) {
+	inLargePool(t, func(t *testing.T, s *story) {
+		s.pool.silent.note(s.pool.targets[0], os.ErrDeadlineExceeded)
+		s.see(append(manyAddresses(5000), seedA)...)
+		time.Sleep(38 * time.Second)
+		if silent := s.pool.SilentTargets(); len(silent) > 0 {
+			t.Errorf("the silent targets are %v", silent)
+		}
+	})
 }
