@@ -56,11 +56,12 @@ func (c *Cluster) addThinHosts(n int, load thinLoad) (hosts []*thinHost, stop fu
 	c.Pool.thin = thin
 	c.Pool.mu.Unlock()
 	var running sync.WaitGroup
+	pause := max(outageTTL/9/time.Duration(n), thinJoinEvery, time.Duration(load.sessions*load.locks)*thinLockEvery)
 	for _, m := range thin {
 		h := &thinHost{host: c.W.AddHost(m.Name), load: load}
 		h.start(view, &running)
 		hosts = append(hosts, h)
-		time.Sleep(max(outageTTL/9/time.Duration(n), thinJoinEvery)) // this spreads the heartbeats too
+		time.Sleep(pause) // this spreads the heartbeats too
 	}
 	c.Wait(time.Minute, "locks on each thin host", func() bool { return count(hosts, (*thinHost).holds) == n })
 	for _, h := range hosts {
@@ -74,8 +75,8 @@ func (c *Cluster) addThinHosts(n int, load thinLoad) (hosts []*thinHost, stop fu
 	}
 }
 
-// thinJoinEvery is a pace at which the leader keeps up with new hosts.
-const thinJoinEvery = 2 * time.Millisecond
+// The paces at which the leader keeps up with new hosts, and with their locks.
+const thinJoinEvery, thinLockEvery = 2 * time.Millisecond, 40 * time.Microsecond
 
 func count(hosts []*thinHost, is func(*thinHost) bool) (n int) {
 	for _, h := range hosts {
