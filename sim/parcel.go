@@ -186,6 +186,9 @@ func (w *World) await(x *exchange, c *call) (any, error) {
 		select {
 		case r := <-answer:
 			answer = nil
+			if x.diskTimeout > 0 { // the write may have ended just before the deadline
+				deadline = time.After(x.timeout)
+			}
 			w.reply(x, c, r)
 		case r := <-c.done:
 			return r.Response, r.Error
