@@ -261,7 +261,7 @@ func TestStoryDetoursKeepNoLeader(t *testing.T) {
 		}
 		c.mustStillLead(leader, term)
 		c.W.Net.wallBetween(others[2].Host, leader.Host, Wall{})
-		c.waitLeads(firewallPause, others...)
+		c.waitLeads(firewallPause/2, others...) // without a hand-over, a lucky election takes 1.9 s
 	}, asShipped(5))
 }
 
