@@ -74,11 +74,15 @@ func TestSignalSparesALaterProcess(t *testing.T) {
 // The death of an inner run's warden frees its lock, so it must outlive its job.
 func TestInnerWardenIsKilledLast(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(dir+"/"+WardenCommand, []byte("sleep 60 & echo began; wait; exit 7"), 0o600); err != nil {
+	if err := os.WriteFile(dir+"/"+WardenCommand, []byte("sleep 60 & echo began; wait; read line; exit 7"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	inner := exec.CommandContext(t.Context(), "sh", WardenCommand)
 	inner.Args[0], inner.Dir, inner.SysProcAttr = "raftlock", dir, &syscall.SysProcAttr{Setsid: true}
+	in, err := inner.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
 	out, err := inner.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -91,6 +95,7 @@ func TestInnerWardenIsKilledLast(t *testing.T) {
 	}
 	self, _ := readStat("self")
 	(&family{self: self}).kill(func(d descendant) bool { return d.session == inner.Process.Pid })
+	_ = in.Close() // only now, or the warden could exit before a wrong signal comes
 	if err := inner.Wait(); inner.ProcessState.ExitCode() != 7 {
 		t.Errorf("the warden did not see its job end: %v", err)
 	}
