@@ -227,7 +227,7 @@ func (d *Daemon) openAgent() error {
 	if d.opt.ReplaceAfter != never {
 		cfg.ReplaceAfter, cfg.ReplaceSooner = time.Duration(d.opt.ReplaceAfter), !d.opt.ReplaceAfterGiven
 	}
-	cfg.Bootstrap.Expect, cfg.Bootstrap.Initial = d.opt.Expect, d.opt.Initial
+	cfg.Bootstrap.Expect, cfg.Bootstrap.Initial, cfg.Bootstrap.JoinOnly = d.opt.Expect, d.opt.Initial, d.opt.JoinOnly
 	cfg.Bootstrap.Forwarder, cfg.Bootstrap.ForeignTargets = d.opt.Role == RoleForwarder, d.pool.ForeignTargets
 	cfg.Bootstrap.SilentTargets = d.pool.SilentTargets
 	cfg.Consensus.HeartbeatTimeout = heartbeatsMissed * d.opt.HeartbeatInterval

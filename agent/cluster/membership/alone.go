@@ -47,7 +47,11 @@ func (c Config) ExpectWarning(voters int) string {
 	if c.Forwarder || c.Expect >= want {
 		return ""
 	}
-	return fmt.Sprintf("this agent has expect: %d, but the cluster is to have %d voters, so hosts that lose their disks could start a second cluster: "+
+	danger := "hosts that lose their disks could start a second cluster"
+	if c.JoinOnly {
+		danger = "recover --empty or a new founding would make a cluster with too few"
+	}
+	return fmt.Sprintf("this agent has expect: %d, but the cluster is to have %d voters, so %s: "+
 		"on every host, set expect: %d and name %d voters in initial (with Helm: voters=%d); see docs/hosts.md#set-the-number-of-voters",
-		c.Expect, voters, want, want, want)
+		c.Expect, voters, danger, want, want, want)
 }

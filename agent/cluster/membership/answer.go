@@ -42,7 +42,7 @@ func (b *Bootstrap) Answer(f *linkpb.Founding) *linkpb.FoundingAnswer {
 // has not agreed to another list of voters. The agreement (a promise) is saved on disk.
 func (b *Bootstrap) promiseLocked(m *linkpb.FoundingList, v snapshot) *linkpb.FoundingAnswer {
 	l := readList(m, b.cfg.Expect)
-	if l == nil || b.cfg.Forwarder || !b.expects(l) {
+	if l == nil || b.cfg.Forwarder || b.cfg.JoinOnly || !b.expects(l) {
 		a := b.refuseLocked()
 		a.Reason = b.mismatch(m)
 		return a

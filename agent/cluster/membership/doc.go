@@ -15,6 +15,7 @@
 //     abandons the list, or the operator cancels the promise (Forget).
 //   - Two groups with different key files do not form two clusters, if every agent has join
 //     targets in both groups. An existing cluster can still be joined.
+//   - An agent with Config.JoinOnly neither makes a list nor promises to one.
 //   - What an Answer says is on disk before Answer returns it.
 //   - All agents belong to one cluster soon after all of them are up and see each
 //     other.

@@ -46,11 +46,17 @@ const settling = "waiting for the list of agents to settle"
 // trying is its status until every join target was tried once.
 const trying = settling + ": a host in --join, or a name server, has not answered yet"
 
+// foreignTarget is the status of an agent that has no key in common with a join target.
+const foreignTarget = "not starting a cluster, because a join target does not belong to it:"
+
 // makeList starts a bootstrap attempt by saving a list of first voters, if this agent has
 // the lowest eligible name. It returns how long to wait before the next step.
 func (b *Bootstrap) makeList(v snapshot) time.Duration {
+	if b.cfg.JoinOnly {
+		return b.awaitCluster(v)
+	}
 	if len(v.foreignTargets) > 0 {
-		b.setDoing("not starting a cluster, because a join target does not belong to it:", firstOf(v.foreignTargets)...)
+		b.setDoing(foreignTarget, firstOf(v.foreignTargets)...)
 		return warnInterval
 	}
 	now := time.Now()
@@ -115,17 +121,22 @@ func (b *Bootstrap) chooseMembers(v snapshot, now time.Time) choice {
 		return choice{why: waitingToJoin, detail: " (--initial does not name this agent, so it starts none)", of: b.misnamed(v), wait: warnInterval}
 	}
 	if b.cfg.Forwarder {
-		return choice{why: "waiting for a cluster: this agent may not vote, since its --role is forwarder", wait: warnInterval}
+		const why = "waiting for a cluster: this agent may not vote, since its --role is forwarder"
+		return b.withJoinOnlyHint(choice{why: why, wait: warnInterval}, v, now)
 	}
 	if !b.allowed(b.cfg.Name) {
-		return choice{why: "waiting for a cluster: --initial does not name this agent", detail: strings.Join(append([]string{""}, b.misnamed(v)...), " "), wait: warnInterval}
+		const why = "waiting for a cluster: --initial does not name this agent"
+		detail := strings.Join(append([]string{""}, b.misnamed(v)...), " ")
+		return b.withJoinOnlyHint(choice{why: why, detail: detail, wait: warnInterval}, v, now)
 	}
 	if len(v.candidates) < b.cfg.Expect {
 		detail := fmt.Sprintf(", found %d of %d voters:", len(v.candidates), b.cfg.Expect)
 		return choice{why: "waiting for more agents", detail: detail, of: append(names(v.candidates), b.settingsHints(v)...), wait: warnInterval}
 	}
 	if lowest := v.candidates[0]; lowest.Name != b.cfg.Name {
-		return choice{why: "waiting for another agent to start the cluster:", of: append([]string{lowest.Name}, b.settingsHints(v)...), wait: warnInterval}
+		const why = "waiting for another agent to start the cluster:"
+		of := append([]string{lowest.Name}, b.settingsHints(v)...)
+		return b.withJoinOnlyHint(choice{why: why, of: of, wait: warnInterval}, v, now)
 	}
 	list, wait := make([]peer, 0, b.cfg.Expect), warnInterval
 	for _, p := range v.candidates {
@@ -187,7 +198,7 @@ func (b *Bootstrap) reasonToAbandon(l *list, v snapshot) string {
 		return "gossip shows an existing cluster"
 	case len(v.foreignTargets) > 0:
 		return "a join target does not belong to this cluster"
-	case b.cfg.Forwarder, l.Founder != b.cfg.Name, self == nil, len(l.Members) != b.cfg.Expect:
+	case b.cfg.Forwarder, b.cfg.JoinOnly, l.Founder != b.cfg.Name, self == nil, len(l.Members) != b.cfg.Expect:
 		return "the configuration changed"
 	}
 	for _, p := range l.Members {

@@ -32,6 +32,8 @@ func (b *Bootstrap) mismatch(l *linkpb.FoundingList) string {
 	switch {
 	case b.cfg.Forwarder:
 		return "it may not vote, since its --role is forwarder"
+	case b.cfg.JoinOnly:
+		return joinOnlyRefusal
 	case len(listed) != b.cfg.Expect:
 		return fmt.Sprintf("--expect is %d there, but %d here: %s", b.cfg.Expect, len(listed), sameEverywhere)
 	case slices.ContainsFunc(listed, func(name string) bool { return !b.allowed(name) }):

@@ -81,6 +81,7 @@ type host struct {
 	expect    int
 	initial   []string
 	forwarder bool
+	joinOnly  bool
 	// key is the host's key. Hosts with different keys do not talk to each other.
 	key string
 	// targets has the hosts that this one joins. If it is nil, the host does not look for
@@ -266,6 +267,7 @@ func (p *proc) run(ctx context.Context, rand io.Reader) {
 	cfg := DefaultConfig()
 	cfg.Name, cfg.Address, cfg.ServerID = p.host.name, "at-"+p.host.name, id
 	cfg.Expect, cfg.Initial, cfg.Forwarder = p.host.expect, p.host.initial, p.host.forwarder
+	cfg.JoinOnly = p.host.joinOnly
 	cfg.View, cfg.Store, cfg.Ask, cfg.Log, cfg.Rand = p, p, p, p.w.log.With("host", p.host.name), rand
 	if p.host.targets != nil {
 		cfg.ForeignTargets, cfg.SilentTargets = p.foreignTargets, p.silentTargets

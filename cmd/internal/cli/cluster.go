@@ -21,8 +21,9 @@ func newVoters(a *admin) *cobra.Command {
 		Long: `N is 1, 3, 5 or 7. The cluster needs a majority of its voters. The leader adds or
 removes voters one at a time; the command prints its plan. Safe to repeat.
 
-After adding voters, raise expect and initial in the settings of every host. Otherwise hosts
-that lose their disks could start a second cluster (docs/hosts.md#set-the-number-of-voters).`,
+After adding voters, raise expect and initial in the settings of every host. Otherwise
+recover --empty or a new founding makes too few voters, and without join-only, hosts that lose
+their disks could start a second cluster (docs/hosts.md#set-the-number-of-voters).`,
 		Example:           "  raftlock admin voters 5",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.FixedCompletions(numbers, cobra.ShellCompDirectiveNoFileComp),
@@ -53,7 +54,8 @@ that lose their disks could start a second cluster (docs/hosts.md#set-the-number
 func raiseExpect(voters uint64) string {
 	const expectMax = 5
 	return fmt.Sprintf("on every host whose expect is lower, set expect: %[1]d and name %[1]d voters in initial (with Helm: voters=%[1]d), "+
-		"or hosts that lose their disks could start a second cluster; see docs/hosts.md#set-the-number-of-voters", min(voters, expectMax))
+		"or recover --empty makes too few voters, and without join-only, hosts that lose their disks could start a second cluster; "+
+		"see docs/hosts.md#set-the-number-of-voters", min(voters, expectMax))
 }
 
 func newRemove(a *admin) *cobra.Command {
