@@ -20,6 +20,9 @@ import (
 // as the same Raft server. Both would vote and acknowledge log entries, and so count as
 // two voters where there is only one. To prevent this, the agent that starts second waits
 // until the other one has ended. Both report the problem.
+//
+// If the other one is the only voter, the second waits until it is restarted. Its copy lacks
+// the latest grants, and no other voter would keep it from leading.
 
 // ErrDuplicate means that this agent stops because another one runs as the same Raft server. After a
 // restart, it waits until the other agent has exited.
@@ -78,6 +81,9 @@ type Duplicates struct {
 	address string     // where a duplicate was last seen
 	seen    time.Time  // when it was last seen
 	member  time.Time  // when it last answered that it runs a Raft server; zero if its last answer was no
+	sole    bool       // its last answer was that it is the only voter
+	// original is where AwaitNone has found the only voter at work, or "". It stays until this agent ends.
+	original string
 }
 
 // NewDuplicates makes a Duplicates. It starts nothing.
@@ -88,12 +94,18 @@ func NewDuplicates(cfg DuplicatesConfig) *Duplicates {
 // Problem says where another agent with this server id was seen recently, and what to do. Otherwise it returns "".
 func (d *Duplicates) Problem() string {
 	d.mu.Lock()
-	address, seen := d.address, d.seen
+	address, seen, original := d.address, d.seen, d.original
 	d.mu.Unlock()
-	if time.Since(seen) > duplicateAge {
-		return ""
+	switch {
+	case time.Since(seen) <= duplicateAge:
+		return fmt.Sprintf("%v, at %s: %s", ErrDuplicate, address, d.advice())
+	case original != "":
+		return fmt.Sprintf("this agent has an outdated copy of the only voter, which ran at %s and does not answer now: "+
+			"start that voter again, and do not restart this agent. Only if the voter and its disk are gone for good, "+
+			"stop all applications and restart this agent, which then takes over without the latest locks: "+
+			"see docs/operate.md#an-outdated-copy-of-the-only-voter", original)
 	}
-	return fmt.Sprintf("%v, at %s: %s", ErrDuplicate, address, d.advice())
+	return ""
 }
 
 // advice says which of the two data directories may be emptied. Only the agent that runs the Raft server has
@@ -101,7 +113,7 @@ func (d *Duplicates) Problem() string {
 func (d *Duplicates) advice() string {
 	this := d.cfg.Votes()
 	d.mu.Lock()
-	other := time.Since(d.member) <= duplicateAge
+	other := time.Since(d.member) <= duplicateAge || d.original != ""
 	d.mu.Unlock()
 	switch {
 	case this && !other:
@@ -115,12 +127,12 @@ func (d *Duplicates) advice() string {
 		"stop only its agent, and start that with an empty --data-dir and the original in --join"
 }
 
-// noteMember records whether the duplicate has answered that it runs a Raft server.
-func (d *Duplicates) noteMember(is bool) {
+// noteRole records what the duplicate has answered about its Raft server.
+func (d *Duplicates) noteRole(t *linkpb.TermAnswer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.member = time.Time{}
-	if is {
+	d.member, d.sole = time.Time{}, t.GetMember() && !t.GetStandby() && t.GetVoters() == 1
+	if t.GetMember() {
 		d.member = time.Now()
 	}
 }
@@ -144,11 +156,11 @@ func (d *Duplicates) note(address string) {
 	})
 }
 
-// AwaitNone blocks until no other agent answers as this server, or ctx ends. members is as for
-// Look.
+// AwaitNone blocks until no other agent answers as this server, or ctx ends. If one has answered as the
+// only voter, it blocks until ctx ends. members is as for Look.
 func (d *Duplicates) AwaitNone(ctx context.Context, members []Member) error {
 	for {
-		if d.Look(ctx, members) == "" {
+		if !d.keepsWaiting(d.Look(ctx, members)) {
 			return ctx.Err()
 		}
 		select {
@@ -157,6 +169,16 @@ func (d *Duplicates) AwaitNone(ctx context.Context, members []Member) error {
 		case <-time.After(duplicateInterval):
 		}
 	}
+}
+
+// keepsWaiting reports whether AwaitNone must go on after Look has returned this address.
+func (d *Duplicates) keepsWaiting(address string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if address != "" && d.sole {
+		d.original = address
+	}
+	return address != "" || d.original != ""
 }
 
 // Look returns the address of another agent that answers as this server. It is empty if
@@ -213,7 +235,7 @@ func (d *Duplicates) find(ctx context.Context, places []string, raft bool) (addr
 		cancel()
 		// The same incarnation means that this agent has reached itself at another address.
 		if err == nil && r.ServerId == d.cfg.ServerID && r.Incarnation != d.cfg.Incarnation {
-			d.noteMember(r.GetTerm().GetMember())
+			d.noteRole(r.GetTerm())
 			d.note(place)
 			if raft && !r.GetTerm().GetMember() {
 				continue
