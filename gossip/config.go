@@ -17,7 +17,7 @@ import (
 const (
 	// defaultPort is the gossip port if no other one is configured.
 	defaultPort = 7946
-	// joinTargetsMax limits the list of join targets, each of which has two goroutines.
+	// joinTargetsMax limits the list of join targets, each of which has three goroutines.
 	joinTargetsMax = 64
 	// hostBytesMax is the longest host name that DNS allows.
 	hostBytesMax = 253
@@ -60,6 +60,9 @@ type Config struct {
 	// SameCluster reports whether the agent on that host belongs to the same cluster as
 	// this agent. It may use the network. If it is nil, the answer is always no.
 	SameCluster func(ctx context.Context, host netip.Addr) bool
+	// Leader says where this agent has its leader, which decides whether it pings its targets (watch.go). The channel
+	// is closed when the agent loses its leader. If Leader is nil, the answer is always LeaderElsewhere.
+	Leader func() (Leader, <-chan struct{})
 
 	// Guard authenticates other agents and encrypts the traffic. If it is nil, everybody is
 	// accepted, in plaintext.
@@ -83,8 +86,8 @@ type Config struct {
 	// JoinRetryAlone is the maximum delay while this agent sees no other agent.
 	// The default is 1 s.
 	JoinRetryAlone time.Duration
-	// JoinRetryMax is the maximum delay while it sees others. The default is 30 s. In a large pool, the agents
-	// take turns instead; see smallPoolMax.
+	// JoinRetryMax is the maximum delay while it sees others. The default is 30 s. Meanwhile, the agents of a
+	// cluster take turns at dialling a target that is down; see watch.go and turns.go.
 	JoinRetryMax time.Duration
 	// JoinCheck is how often the join targets are resolved and checked again while all of them are
 	// live members. The default is 30 s.

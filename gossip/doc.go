@@ -53,7 +53,7 @@
 //     an event waits;
 //   - watchMembers copies Serf's members into the view when they change;
 //   - sendMetadata passes published values to Serf, which waits until they are broadcast;
-//   - the joiner has two for each join target;
+//   - the joiner has three for each join target, and those of at most four checks of it;
 //   - the exchanger has two that sync the full state with other agents: one soon after
 //     this agent has found any, and one when it may have missed news of a large pool;
 //   - watchKeys publishes the ids of this agent's keys when they change;

@@ -36,7 +36,8 @@ const (
 type joiner struct {
 	pool *Pool
 	// dial joins the agent at one ip:port.
-	dial func(address string) error
+	dial      func(address string) error
+	addresses knownAddresses
 
 	mu             sync.Mutex // guards the rest
 	untried        int        // targets whose first attempt has not ended
@@ -51,6 +52,7 @@ type targetAddresses struct {
 
 func newJoiner(p *Pool, dial func(string) error) *joiner {
 	return &joiner{pool: p, dial: dial, untried: len(p.targets), unreachable: rate.Sometimes{Interval: unreachableWarningInterval},
+		addresses:      knownAddresses{of: make(map[target]lookedUp)},
 		foreignTargets: foreignTargets{log: p.log, known: make(map[netip.AddrPort]foreignTarget)}}
 }
 
@@ -67,6 +69,7 @@ func (j *joiner) run(ctx context.Context) {
 			j.follow(ctx, t, rand.New(rand.NewPCG(seed, 0)))
 		})
 		work.Go(func() { j.takeTurns(ctx, t, rand.New(rand.NewPCG(seed, 1))) })
+		work.Go(func() { j.watch(ctx, t, rand.New(rand.NewPCG(seed, 2))) })
 	}
 }
 
@@ -147,6 +150,7 @@ func (j *joiner) resolveTarget(ctx context.Context, t target) (l targetAddresses
 			l.missing = append(l.missing, at)
 		}
 	}
+	j.addresses.resolved(t, l, err)
 	return l, err
 }
 
@@ -158,17 +162,12 @@ func (j *joiner) joinMissing(ctx context.Context, t target, missing []netip.Addr
 		if ctx.Err() != nil || j.pool.view.Load().reachable[at] {
 			continue // cancelled, or an earlier join has revealed this member
 		}
-		failed := j.dial(at.String())
-		if j.pool.isForeign(failed) && !j.knowsForeignTarget(at) && sleep(ctx, askAgainAfter) {
-			failed = j.dial(at.String())
-		}
+		failed := j.join(ctx, t, at)
 		isForeign := j.pool.isForeign(failed)
-		j.mu.Lock()
-		j.foreignTargets.note(t, at, isForeign, failed)
-		j.mu.Unlock()
 		if failed != nil && !isForeign && j.mayTryDefaultPort(ctx, at) {
 			failed = j.dial(netip.AddrPortFrom(at.Addr(), defaultPort).String())
 		}
+		j.addresses.dialled(t, at, j.isAnswer(failed))
 		if failed != nil {
 			j.pool.log.Debug("join target does not answer", slog.String(key.Address, at.String()), slog.Any(key.Error, failed))
 			err = &joinError{at, failed}
@@ -179,6 +178,21 @@ func (j *joiner) joinMissing(ctx context.Context, t target, missing []netip.Addr
 	}
 	return silence, err
 }
+
+// join joins one address of t, and records whether it is foreign.
+func (j *joiner) join(ctx context.Context, t target, at netip.AddrPort) error {
+	failed := j.dial(at.String())
+	if j.pool.isForeign(failed) && !j.knowsForeignTarget(at) && sleep(ctx, askAgainAfter) {
+		failed = j.dial(at.String())
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.foreignTargets.note(t, at, j.pool.isForeign(failed), failed)
+	return failed
+}
+
+// isAnswer reports whether the result of a join shows that an agent runs at its address.
+func (j *joiner) isAnswer(err error) bool { return err == nil || j.pool.isForeign(err) }
 
 func (j *joiner) knowsForeignTarget(at netip.AddrPort) bool {
 	j.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -46,6 +47,8 @@ type Pool struct {
 	// probesFail reports whether this agent's latest probes got no answer, not even from the agents that it asked
 	// for help. Run sets it before it starts the goroutines that call it.
 	probesFail func() bool
+	// ping reports whether the node with that name answers at an address, over UDP. Run sets it like probesFail.
+	ping func(node string, at netip.AddrPort) bool
 	// view is the current view. It is replaced only while mu is held, and read without
 	// mu.
 	view atomic.Pointer[view]
@@ -94,6 +97,7 @@ func New(cfg Config) (*Pool, error) {
 		membersChanged: make(chan struct{}, 1),
 		published:      make(chan struct{}, 1),
 		probesFail:     func() bool { return false },
+		ping:           func(string, netip.AddrPort) bool { return false },
 		tune:           func(*serf.Config) {},
 		lookup:         lookupHost,
 		self: sighting{alive: true, metadata: metadata{
@@ -256,6 +260,10 @@ func (p *Pool) Run(ctx context.Context) error {
 		return err
 	}
 	p.probesFail = func() bool { return s.Memberlist().GetHealthScore() > 0 }
+	p.ping = func(node string, at netip.AddrPort) bool {
+		_, err := s.Memberlist().Ping(node, net.UDPAddrFromAddrPort(at))
+		return err == nil
+	}
 	var drain, work sync.WaitGroup
 	drain.Go(func() { p.drain(events, s.ShutdownCh()) })
 	work.Go(func() { p.watchMembers(ctx, s) })

@@ -31,12 +31,21 @@ type crowd struct {
 	// open has what happens at the addresses that answer. All others refuse.
 	open         map[string]func()
 	dials, joins int
+	// drops is true if the other addresses are silent instead.
+	drops bool
+	// nodes has the name of the node that answers pings at each address.
+	nodes map[string]string
+	pings int
 }
 
 type crowdAgent struct {
 	*Pool
 	stop func()
 	cut  atomic.Bool // its probes fail
+
+	mu            sync.Mutex // guards the rest
+	leaderIs      Leader
+	leaderChanged chan struct{}
 }
 
 const (
@@ -53,6 +62,10 @@ func withCrowd(t *testing.T, n int, targets, seeds []string, f func(*testing.T, 
 	}
 	synctest.Test(t, func(t *testing.T) {
 		c := &crowd{random: rand.New(rand.NewPCG(uint64(n), 0)), name: seeds, open: make(map[string]func())}
+		c.nodes = make(map[string]string)
+		for _, address := range seeds {
+			c.nodes[address] = metadata{name: address}.node()
+		}
 		var work sync.WaitGroup
 		defer work.Wait()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -70,12 +83,13 @@ func (c *crowd) start(ctx context.Context, t *testing.T, work *sync.WaitGroup, t
 	cfg := DefaultConfig()
 	cfg.Name, cfg.Incarnation, cfg.Bind, cfg.PeerAddress = "a", c.random.Uint64(), "10.1.0.1", "10.1.0.1:7950"
 	cfg.Join, cfg.Log = targets, slog.New(slog.DiscardHandler)
+	a := &crowdAgent{leaderChanged: make(chan struct{})}
+	cfg.Leader = a.whereIsTheLeader
 	pool, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &crowdAgent{Pool: pool}
-	pool.lookup, pool.probesFail = c.lookup, a.cut.Load
+	a.Pool, pool.lookup, pool.probesFail, pool.ping = pool, c.lookup, a.cut.Load, c.ping
 	ctx, a.stop = context.WithCancel(ctx)
 	j, delay := newJoiner(pool, c.dial), c.upTo(30*time.Second)
 	j.untried++ // a report would replace the view with one of Serf's members
@@ -109,6 +123,12 @@ func (c *crowd) dial(address string) error {
 	defer c.mu.Unlock()
 	c.dials++
 	joined := c.open[address]
+	if joined == nil && c.drops { // no packet is sent again meanwhile, which is worse than TCP
+		c.mu.Unlock()
+		time.Sleep(connectTimeout)
+		c.mu.Lock()
+		return os.ErrDeadlineExceeded
+	}
 	if joined == nil {
 		return syscall.ECONNREFUSED
 	}
@@ -138,6 +158,7 @@ func (a *crowdAgent) sees(living int, seeds ...string) {
 	v := &view{others: living - 1, reachable: make(map[netip.AddrPort]bool), changed: make(chan struct{})}
 	for _, address := range seeds {
 		v.reachable[at(address)] = true
+		v.all = append(v.all, Member{Name: address, GossipAddress: address, Alive: true})
 	}
 	close(a.view.Swap(v).changed)
 }
@@ -170,6 +191,7 @@ func TestJoinsBehindAService(t *testing.T) {
 		t.Run(fmt.Sprint(row.agents), func(t *testing.T) {
 			withCrowd(t, row.agents, []string{serviceAddress}, nil, func(t *testing.T, c *crowd) {
 				c.answers(serviceAddress)
+				time.Sleep(time.Minute) // each agent has learned that it is up
 				_, joins := c.during(2 * time.Minute)
 				rate := float64(joins) / 120
 				if t.Logf("%.1f joins a second", rate); rate < row.least || rate > row.most {
@@ -266,7 +288,7 @@ func TestWhoDialsOutOfTurn(t *testing.T) {
 		"an agent without a cluster":   {func(s *story) { s.pool.Publish("s", "", true) }, 8, 14},
 		"an agent whose probes fail":   {func(s *story) { s.probesFail.Store(true) }, 8, 14},
 		"a voter or a standby":         {func(s *story) { s.pool.Publish("s", "c", false) }, 8, 14},
-		"one of three that still live": {func(s *story) { s.seeDead(manyAddresses(5000)[2:]...) }, 8, 14},
+		"one of three that still live": {func(s *story) { s.seeDead(manyAddresses(5000)[2:]...) }, 308, 314},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inLargePool(t, func(t *testing.T, s *story) {

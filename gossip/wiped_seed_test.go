@@ -97,11 +97,11 @@ func (c *crowd) returnWiped(t *testing.T, expect int, addresses ...string) (foun
 	}
 	c.set(func() {
 		for _, address := range addresses {
-			c.open[address] = w.joined
+			c.open[address], c.nodes[address] = w.joined, "wiped"
 		}
 	})
 	seeds.Wait()
-	c.set(func() { clear(c.open) })
+	c.set(func() { clear(c.open); clear(c.nodes) })
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.found.Sub(began) - joinTime, w.founds

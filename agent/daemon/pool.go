@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/local/service"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/gossip"
 	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/trust"
@@ -19,7 +20,7 @@ func (d *Daemon) newPool(address string, incarnation uint64, handshakes *undecid
 	cfg.Join, cfg.Expect, cfg.Log = d.opt.Join, d.opt.Expect, d.log
 	cfg.Reports = func() bool { return d.agent != nil && d.agent.Leading() } // gossip may call this during agent.New, before d.agent is set
 	cfg.Guard, cfg.Plaintext, cfg.ErrForeign = d.trust, d.opt.trust().Plaintext, trust.ErrForeign
-	cfg.Gate = handshakes
+	cfg.Gate, cfg.Leader = handshakes, d.leaderForGossip
 	cfg.SameCluster = func(ctx context.Context, host netip.Addr) bool {
 		return d.agent.Bootstrap().SameCluster(ctx, netip.AddrPortFrom(host, uint16(DefaultOptions().PeerPort)).String())
 	}
@@ -27,6 +28,18 @@ func (d *Daemon) newPool(address string, incarnation uint64, handshakes *undecid
 		cfg.LeaveTimeout = devLeave
 	}
 	return gossip.New(cfg)
+}
+
+// leaderForGossip implements gossip.Config.Leader.
+func (d *Daemon) leaderForGossip() (gossip.Leader, <-chan struct{}) {
+	changed := d.agent.Sessions().ReachChanged()
+	switch {
+	case d.agent.Leading():
+		return gossip.LeaderHere, changed
+	case d.agent.Reach() != api.Reason_REASON_OK:
+		return gossip.LeaderUnreached, changed
+	}
+	return gossip.LeaderElsewhere, changed
 }
 
 // poolView is the agent's view of the gossip pool: the live agents, plus dead ones that belonged to

@@ -16,7 +16,7 @@ import (
 // recovered cluster (package agent/cluster/recovery) may have replaced it, and not show in gossip
 // yet.
 func (b *Bootstrap) joinExisting(ctx context.Context, clusterID string, v snapshot) {
-	b.setDoing("found a cluster, and asks its members about it:", clusterID)
+	b.setDoing("found a cluster, and asks its members about it:", append([]string{clusterID, "on"}, firstOf(names(v.membersOf(clusterID)))...)...)
 	if time.Since(b.began) < b.cfg.Still && !b.hasLeader(ctx, clusterID, v) {
 		return
 	}
