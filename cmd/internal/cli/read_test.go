@@ -134,6 +134,14 @@ func TestStatus(t *testing.T) {
 			s.Nodes = append(nodes("+--"), &raftlockv1.Node{Name: "web", Alive: true, Role: raftlockv1.Node_ROLE_FORWARDER})
 		}, 1, []string{"no: no quorum, bring voters back (missing: n2, n3)", "2 needed\n",
 			"1 wait\noutlook:  no connection to n3: no key in common\n" + bringBack + "recovery: the missing voters may still run"}, 1},
+		{"emptied voters have joined the survivors", func(s *raftlockv1.StatusResponse) {
+			s.Reach, s.HasQuorum, s.QuorumSize = raftlockv1.Reason_REASON_NO_QUORUM, false, 0
+			s.Nodes = []*raftlockv1.Node{{Name: "n1", Alive: true}, {Name: "web", Alive: true, Role: raftlockv1.Node_ROLE_FORWARDER}}
+		}, 1, []string{bringBack + "recovery: no agent that answers has the locks", "not be mounted\n", "recover --empty --above"}, 1},
+		{"forwarders see only each other, which a partition explains", func(s *raftlockv1.StatusResponse) {
+			s.Reach, s.HasQuorum, s.QuorumSize = raftlockv1.Reason_REASON_NO_QUORUM, false, 0
+			s.Nodes = []*raftlockv1.Node{{Name: "n2"}, {Name: "web", Alive: true, Role: raftlockv1.Node_ROLE_FORWARDER}}
+		}, 1, []string{bringBack + "\nNODE  "}, 1},
 		{"it sees nobody, so nothing is said of a recovery", func(s *raftlockv1.StatusResponse) {
 			s.Reach, s.HasQuorum, s.Nodes = raftlockv1.Reason_REASON_NO_QUORUM, false, nodes("+--")
 		}, 1, []string{"no: no quorum", "1 wait\n" + bringBack + "\nNODE  "}, 1},

@@ -120,6 +120,7 @@ type summary struct {
 	notCounted []string // voters that are alive, but do not count
 	gone       []string // voters that are missing
 	lost       bool     // no quorum although other agents are reachable, so a recovery may be needed
+	noCopy     bool     // no quorum, and of the agents that could vote, only some without the cluster's data answer
 	role       string   // of the local agent
 }
 
@@ -161,7 +162,9 @@ func summarize(s raftlock.Status) summary {
 		}
 	case health.NoQuorum:
 		v.text = "no: no quorum, bring voters back" + missing + "; if they run, this host is cut off; holds stay valid to their deadlines"
-		v.lost = len(v.gone) > 0 && slices.ContainsFunc(s.Nodes, func(n raftlock.Node) bool { return n.Alive && n.Name != s.Agent })
+		seesOthers := slices.ContainsFunc(s.Nodes, func(n raftlock.Node) bool { return n.Alive && n.Name != s.Agent })
+		mayVote := slices.ContainsFunc(s.Nodes, func(n raftlock.Node) bool { return n.Alive && n.Role == "unknown" })
+		v.lost, v.noCopy = len(v.gone) > 0 && seesOthers, s.QuorumSize == 0 && seesOthers && mayVote
 	case health.NoLeader:
 		v.text = "no: no leader at the moment" + missing
 	case health.Draining:
@@ -308,11 +311,24 @@ func changes(s raftlock.Status, v summary) string {
 	b.WriteString(titled("outlook:", lines))
 	b.WriteString(titled("repair:", repair(s, v)))
 	b.WriteString(titled("warning:", s.Warnings))
-	if v.lost { // suggest recovery last: the lines above may offer an easier fix
-		b.WriteString("recovery: the missing voters may still run behind a network fault; only if they and their disks are gone for good, " +
-			"see \"When the majority is lost\" in recover.md\n")
-	}
+	b.WriteString(titled("recovery:", recovery(v))) // last, because the lines above may offer an easier fix
 	return b.String()
+}
+
+// recovery says where the steps are for voters that cannot come back.
+func recovery(v summary) []string {
+	switch {
+	case v.lost:
+		return []string{"the missing voters may still run behind a network fault, or without their disks mounted; " +
+			"only if they and their disks are gone for good, see \"When the majority is lost\" in recover.md"}
+	case v.noCopy:
+		return []string{
+			"no agent that answers has the locks: the voters may still run behind a network fault, or their disks may only not be mounted",
+			"only if all those disks are gone for good, restore a backup, or run raftlock admin recover --empty --above TOKEN: " +
+				"see docs/recover.md#every-disk-is-lost",
+		}
+	}
+	return nil
 }
 
 // repair says where the steps are that bring voters back. It names those for hosts and for Kubernetes,

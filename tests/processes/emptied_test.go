@@ -1,0 +1,64 @@
+package processes
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+// returnsEmpty kills the agent, and starts it again at once without its data.
+func (a *agent) returnsEmpty() {
+	a.c.t.Helper()
+	a.proc.kill()
+	must(a.c.t, os.RemoveAll(a.data()))
+	a.start()
+}
+
+// A sole voter, which joins nobody itself, is back without its data before gossip has missed it. It follows
+// recover.md from its first status to a lock with a higher token, and then loses its data again with --join-only.
+func TestEveryDiskIsLost(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	c := newCluster(t, plan{agents: 2, expect: 1, forwarders: 1})
+	voter, survivor := c.agents[0], c.agents[1]
+	voter.args = voter.args[:len(voter.args)-2] // its last join target is the survivor
+	voter.start()
+	survivor.start()
+	c.whole(2*formTime, 1)
+	token := survivor.plainly("reports", "first") + 1<<52 // a resource may have seen any token
+	pass(20 * time.Second)                                // until then, a new agent syncs with the others anyway
+
+	voter.returnsEmpty()
+	until(t, formTime, "the voter has joined the survivor", func() error {
+		st, err := voter.status()
+		switch {
+		case err != nil:
+			return err
+		case st.ClusterID != "" && st.ClusterID != c.id:
+			t.Fatal("the voter has founded a second cluster")
+		case st.ClusterID == "" || st.Reach != "NO_QUORUM":
+			return errors.New(st.Doing)
+		}
+		return nil
+	})
+	if out := voter.types(t, "status").exits(1); !strings.Contains(out, "raftlock admin recover --empty --above") {
+		t.Errorf("status does not lead to a recovery:\n%s", out)
+	}
+	voter.administers(0, c.agents, "recover", "--empty", "--above", fmt.Sprint(token), "--yes", "--now")
+	if next := voter.plainly("reports", "second"); next <= token {
+		t.Errorf("token %d follows token %d", next, token)
+	}
+
+	survivor.proc.kill()
+	voter.news = []string{"--join-only"}
+	voter.returnsEmpty()
+	pass(5 * time.Second) // longer than a founding takes
+	if st, err := voter.status(); err != nil || st.ClusterID != "" || !strings.Contains(st.Doing, "--join-only") {
+		t.Errorf("alone with --join-only, the voter has the cluster %q, and says %q: %v", st.ClusterID, st.Doing, err)
+	}
+}
