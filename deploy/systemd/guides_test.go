@@ -93,6 +93,10 @@ func TestInstallGuide(t *testing.T) {
 	other.await(`(?s)token: +`+token+`\b.*it works`, step("raftlock get")...)
 	leader.must(step("systemctl start")...)
 	other.await(`healthy: +yes`, "raftlock", "status")
+
+	settings := other.must("cat", "/etc/raftlock/sidecar.yaml") + "\n" + blockWith(t, "install.md", "join-only:")
+	other.write("/etc/raftlock/sidecar.yaml", settings)
+	other.await(`join-only: true`, shell("raftlock-sidecar config check && raftlock-sidecar config show")...)
 }
 
 // A container that mounts the socket as containers.md says sees nothing else of the host, and keeps

@@ -5,10 +5,14 @@ package kubernetes
 // These tests type the blocks of the manual. All but TestPage change the namespace's name.
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 )
+
+// hasJoinOnly is the check of the production checklist.
+const hasJoinOnly = "k exec raftlock-0 -- raftlock-sidecar config show | grep '^join-only: true'"
 
 func TestPage(t *testing.T) {
 	s := newSite(t, "locks")
@@ -21,6 +25,8 @@ func TestPage(t *testing.T) {
 		s.sh(install[1])
 	}
 	s.follow("kubernetes.md", "Check that it works")
+	s.follow("kubernetes.md", "Set joinOnly")
+	s.sh(hasJoinOnly)
 
 	const page = "kubernetes-sidecar.md"
 	check := func() {
@@ -70,6 +76,8 @@ func TestWithoutHelm(t *testing.T) {
 		// The rule outlasts the next upgrade.
 		s.sh("k apply -f deploy/kubernetes/voters.yaml; k get statefulset raftlock -o jsonpath={..minDomains} | grep -x 5")
 	}
+	s.sh(steps[2])
+	s.sh("k apply -f deploy/kubernetes/voters.yaml; k get statefulset raftlock -o yaml | grep 'name: RAFTLOCK_JOIN_ONLY'; " + hasJoinOnly)
 
 	// Without the Secret, a pod's events name it.
 	s.sh("k delete secret raftlock; k delete pod raftlock-4")
@@ -154,16 +162,48 @@ func TestRecovery(t *testing.T) {
 	}
 }
 
+const loseEveryVolume = "k scale statefulset raftlock --replicas 0; k delete pvc --all; k scale statefulset raftlock --replicas 3"
+
 func TestRestoreOnNewVolumes(t *testing.T) {
 	s := newSite(t, "test-restore")
 	s.install("--set voters=3")
+	s.follow("kubernetes.md", "Set joinOnly")
 	token := s.newToken()
 	s.follow("kubernetes-operate.md", "Save a backup")
-	s.sh("k scale statefulset raftlock --replicas 0; k delete pvc --all; k scale statefulset raftlock --replicas 3")
-	s.until("agent raftlock-0 status")
+	s.sh(loseEveryVolume)
+	s.until("(agent raftlock-0 status || true) | grep -e --join-only")
 	s.follow("dead-node.md", "Every volume is lost")
 	s.until("agent raftlock-0 status")
 	s.wantTokenAbove(token + 1_000_000) // a restore makes tokens jump, and an empty cluster does not
+}
+
+// Sidecars with the key outlive the volumes. The voters lose them twice: first with the chart's defaults and no
+// backup, and then with joinOnly.
+func TestEmptiedVotersJoinTheSurvivors(t *testing.T) {
+	s := newSite(t, "test-survivors")
+	s.install("--set voters=3")
+	s.awaitPolicy(s.namespace, "forwarder")
+	s.labelWorkers(s.namespace, 2)
+	s.checkWorkers(2)
+	lose := func() (token uint64) {
+		token = s.newToken()
+		s.sh(loseEveryVolume)
+		s.until("(agent raftlock-0 status || true) | grep -e 'recover --empty --above'")
+		return token
+	}
+
+	token := lose() + 1<<52 // a resource may have seen any token
+	s.sh("agent raftlock-0 " + strings.TrimSpace(strings.TrimPrefix(
+		s.steps("recover.md", "Start again without a backup", "<TOKEN>", fmt.Sprint(token))[0], "raftlock")) + " --yes")
+	s.until("agent raftlock-0 status")
+	s.wantTokenAbove(token)
+
+	s.follow("kubernetes.md", "Set joinOnly")
+	s.follow("kubernetes-operate.md", "Save a backup")
+	token = lose()
+	s.sh(s.steps("dead-node.md", "Every volume is lost")[1])
+	s.until("agent raftlock-0 status")
+	s.wantTokenAbove(token)
 }
 
 // The voters and the sidecars begin with the image and the manifests of 0.2.0.
@@ -205,7 +245,8 @@ func TestUpgradeOfTheChart(t *testing.T) {
 	s.wantRoles(s.namespace, "forwarder", "forwarder", "forwarder")
 	s.must(s.hasVoters(3))
 
-	s.follow("upgrade.md", "Roll back in Kubernetes")
+	s.follow("kubernetes.md", "Set joinOnly")
+	s.follow("upgrade.md", "Roll back in Kubernetes", "<REVISION>", "1")
 	s.sh("k get pod raftlock-0 -o jsonpath={.spec..image} | grep -x raftlock:0.3.0")
 	s.noLockWasLost()
 	s.must(s.hasVoters(3))
