@@ -53,9 +53,9 @@ func newDataWatch(d *Daemon) *dataWatch {
 	return &dataWatch{Daemon: d, logged: rate.Sometimes{Interval: deletedLogInterval}}
 }
 
-// check returns the fault of single files, and keeps the directory marked while a member's file is gone. It reports
-// the loss of the whole directory itself.
-func (w *dataWatch) check() error {
+// checkAndMark returns the fault of single files, and keeps the directory marked while a member's file is gone. It
+// reports the loss of the whole directory itself.
+func (w *dataWatch) checkAndMark() error {
 	member := w.agent.Node() != nil
 	if w.data.deleted() {
 		w.keepMarked(lostDirectory, member)

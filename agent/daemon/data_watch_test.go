@@ -39,19 +39,19 @@ func TestDataWatchNamesWhatAStartNeeds(t *testing.T) {
 	w, aside := newDataWatch(d), filepath.Join(t.TempDir(), "aside")
 	for _, name := range append(neededFiles, memberFile) {
 		rename(t, d.data.file(name), aside)
-		err := w.check()
+		err := w.checkAndMark()
 		if needed := name != memberFile; (err != nil) != needed || needed && !strings.Contains(err.Error(), "has lost "+name+" (deleted") {
 			t.Errorf("without %s: %v", name, err)
 		}
 		rename(t, aside, d.data.file(name))
-		if err := w.check(); err != nil {
+		if err := w.checkAndMark(); err != nil {
 			t.Errorf("with %s back: %v", name, err)
 		}
 	}
 	for id, right := range map[string]bool{strings.Repeat("a", 32): false, d.agent.ServerID(): true} {
 		write(t, aside, id)
 		rename(t, aside, d.data.file(serverIDFile))
-		if err := w.check(); (err == nil) != right {
+		if err := w.checkAndMark(); (err == nil) != right {
 			t.Errorf("with a new file that has the server id %s: %v", id, err)
 		}
 	}
@@ -98,7 +98,7 @@ func TestDirectoryIsDeletedInTwoSteps(t *testing.T) {
 	w := newDataWatch(d)
 	for _, path := range []string{d.data.raft(), o.DataDir} {
 		rename(t, path, filepath.Join(t.TempDir(), "aside"))
-		_ = w.check()
+		_ = w.checkAndMark()
 	}
 	stop()
 	if _, err := Open(o); !errors.Is(err, ErrDeleted) {
@@ -116,7 +116,7 @@ func TestMarkEndsAtAStartOnlyForTheSameFile(t *testing.T) {
 			d, stop := runningMember(t, o)
 			path, aside := d.data.file(name), filepath.Join(t.TempDir(), "aside")
 			rename(t, path, aside)
-			_ = newDataWatch(d).check()
+			_ = newDataWatch(d).checkAndMark()
 			stop()
 			content, err := os.ReadFile(aside)
 			if err != nil {

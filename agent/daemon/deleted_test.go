@@ -92,3 +92,19 @@ func TestDiskMountedOverARunningAgent(t *testing.T) {
 		t.Errorf("the disk had token %d, and the agent goes on with %d", before, after)
 	}
 }
+
+// The agent stops before its next periodic check.
+func TestDataDeletedJustBeforeAStop(t *testing.T) {
+	for path, want := range map[string]error{".": ErrDeleted, "raft": ErrIncomplete, "raft/journal": ErrIncomplete} {
+		t.Run(path, func(t *testing.T) {
+			t.Parallel()
+			o := alone(t)
+			_, stop := runningMember(t, o)
+			rename(t, filepath.Join(o.DataDir, path), filepath.Join(t.TempDir(), "aside"))
+			stop()
+			if _, err := Open(o); !errors.Is(err, want) || !isMarked(o) {
+				t.Errorf("it starts again with %v; marked: %t", err, isMarked(o))
+			}
+		})
+	}
+}

@@ -6,8 +6,8 @@
 // is bound later, in [Daemon.Run], which fails at once if it cannot. Run returns only after
 // everything that it started has ended. The package has no logic for locks, leases or elections.
 //
-// The daemon stops in a fixed order. If the agent leads, it first hands leadership over,
-// so that the others need not wait for an election. Then it leaves the gossip pool, while the
+// The daemon stops in a fixed order. First it checks its data directory one last time. If the agent leads, it hands
+// leadership over, so that the others need not wait for an election. Then it leaves the gossip pool, while the
 // agent still serves its applications. Then the sockets close and the agent ends, with
 // Raft and its stores last. The peer port closes at the end. No lock of a living process
 // is released: the holders live on, and resume their sessions when the agent starts
@@ -24,5 +24,5 @@
 //
 // Goroutines: Run starts one for each part (gossip, keys, the two halves of the peer port, the
 // agent, each socket, HTTP, policy, health, watchdog, status, the files for a restart), and
-// waits for all of them.
+// waits for all of them. For a check of the files that hangs, it waits only for a second.
 package daemon

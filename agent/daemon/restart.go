@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -18,24 +19,56 @@ const (
 	restartChecksToReport = 4
 	// faultLengthMax limits the characters of one fault in the status. An error can quote its file.
 	faultLengthMax = 1000
+	// lastCheckTimeout is how long a stop waits for the last check of the files. Their disk may hang.
+	lastCheckTimeout = time.Second
 )
 
-// watchRestart keeps restartProblem up to date until ctx ends.
+// watchRestart keeps restartProblem up to date until ctx ends. Then it checks the data directory once more, so that a
+// loss just before the stop also blocks the next start. Raft must still run then: only a member marks its directory.
 func (d *Daemon) watchRestart(ctx context.Context) error {
-	faults := d.reloadFaults
-	if d.agent != nil {
-		data := newDataWatch(d)
-		faults = func() []error { return append(d.reloadFaults(), data.check()) }
+	if d.agent == nil {
+		followFaults(ctx, d.reloadFaults, d.setRestartProblem)
+		return nil
 	}
-	followFaults(ctx, faults, func(problem string) {
-		d.restartText.Store(&problem)
-		if problem == "" {
-			d.log.Info("the files are right again: the agent can be restarted")
-		} else {
-			d.log.Error("the agent would not come back from a restart", key.Reason, problem)
-		}
+	data := newDataWatch(d)
+	finished := runWithGrace(ctx, lastCheckTimeout, func() {
+		followFaults(ctx, func() []error { return append(d.reloadFaults(), data.checkAndMark()) }, d.setRestartProblem)
+		_ = data.checkAndMark() // the next start reports the fault
 	})
+	if !finished {
+		d.log.Warn("stopping without a last check of the data directory, whose disk does not answer", "path", d.opt.DataDir)
+	}
 	return nil
+}
+
+// runWithGrace runs work, and reports whether it has finished. Once ctx has ended, it waits at most for grace, and
+// then leaves the goroutine of work behind.
+func runWithGrace(ctx context.Context, grace time.Duration, work func()) (finished bool) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		work()
+	}()
+	select {
+	case <-done:
+		return true
+	case <-ctx.Done():
+	}
+	select {
+	case <-done:
+		return true
+	case <-time.After(grace):
+		return false
+	}
+}
+
+func (d *Daemon) setRestartProblem(problem string) {
+	d.restartText.Store(&problem)
+	if problem == "" {
+		d.log.Info("the files are right again: the agent can be restarted")
+	} else {
+		d.log.Error("the agent would not come back from a restart", key.Reason, problem)
+	}
 }
 
 // restartProblem says why the agent would not come back from a restart, or returns "".

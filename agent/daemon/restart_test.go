@@ -43,6 +43,19 @@ func TestOnlyLastingFaultsAreReported(t *testing.T) {
 	})
 }
 
+func TestHungCheckDelaysAStopByOneSecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began, disk := time.Now(), make(chan struct{})
+		defer close(disk)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		finished := runWithGrace(ctx, lastCheckTimeout, func() { <-disk })
+		if took := time.Since(began); finished || took != time.Minute+time.Second {
+			t.Errorf("finished: %t, after %v", finished, took)
+		}
+	})
+}
+
 // gRPC refuses to send a status with invalid UTF-8, and a liveness probe would then fail.
 func TestFaultsFitIntoAStatus(t *testing.T) {
 	got := describeFaults([]error{errors.New("first \xff\nsecond"), errors.New(strings.Repeat("é", 1<<20))})
