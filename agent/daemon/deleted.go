@@ -106,14 +106,23 @@ func (d *dataDir) unmarked() error {
 		return d.unmark() // the recovered cluster has files of its own
 	case !slices.Contains(gone, lockFile):
 		return fmt.Errorf("%w: %s has lost %s (%w while the agent ran), and its file %q records that. "+
-			"Move the original back if you still have it, but not a copy, which may lack locks and fencing tokens",
-			ErrIncomplete, d.path, strings.Join(gone, ", "), hraft.ErrGone, deletedFile)
+			"Move the original back if you still have it. %s",
+			ErrIncomplete, d.path, strings.Join(gone, ", "), hraft.ErrGone, deletedFile, d.copyAdvice())
 	case d.serverID() != "":
 		return fmt.Errorf("%w, and has a server's data\n"+
-			"if this is the agent's own directory, such as a disk that was mounted late, delete %s and start the agent again. "+
-			"Do not start from a copy, which may lack locks and fencing tokens: see \"Data that cannot be used\" in recover.md", errReplaced, d.file(deletedFile))
+			"if this is the agent's own directory, such as a disk that was mounted late, delete %s and start the agent again. %s",
+			errReplaced, d.file(deletedFile), d.copyAdvice())
 	}
 	return fmt.Errorf("%w, so its locks and fencing tokens are lost\n"+
 		"move the directory back if you still have it; to start as a new server, delete %s and start the agent again. "+
-		"If the cluster has other hosts, --join must name one that runs and --expect must not be 1, or this agent may start a second cluster", ErrDeleted, d.file(deletedFile))
+		"If the cluster has other hosts, --join must name one that runs and --expect must not be 1, or this agent may start a second cluster\n%s",
+		ErrDeleted, d.file(deletedFile), d.copyAdvice())
+}
+
+// copyAdvice says who may start from a copy, such as a move to another disk leaves. A sole voter loses less that way
+// than with an empty directory. Any other voter would forget votes and entries that the others rely on.
+func (d *dataDir) copyAdvice() string {
+	return "A copy, as after a move to another disk, may lack locks and fencing tokens, so only the cluster's sole voter " +
+		"may start from one: stop the applications, put the copy in place, delete " + d.file(deletedFile) +
+		", and start the agent. See \"Data that cannot be used\" in recover.md"
 }

@@ -63,12 +63,7 @@ func TestDataDeletedUnderARunningAgent(t *testing.T) {
 // cure for that would overwrite them. Changing a symbolic link stands in for the mount.
 func TestDiskMountedOverARunningAgent(t *testing.T) {
 	o := alone(t)
-	mount := func(dir string) {
-		t.Helper()
-		if err := errors.Join(os.Symlink(dir, o.DataDir+".new"), os.Rename(o.DataDir+".new", o.DataDir)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	mount := func(dir string) { relink(t, o.DataDir, dir) }
 	disk := t.TempDir()
 	mount(disk)
 	before := token(t, o)
@@ -107,4 +102,43 @@ func TestDataDeletedJustBeforeAStop(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A move to another disk copies the files, and deletes the originals.
+func TestSoleVoterStartsFromACopyAsAdvised(t *testing.T) {
+	for path, want := range map[string]error{".": errReplaced, "raft": ErrIncomplete} {
+		t.Run(path, func(t *testing.T) {
+			t.Parallel()
+			o := alone(t)
+			before := token(t, o)
+			moved, oldDisk, newDisk := filepath.Join(o.DataDir, path), filepath.Join(t.TempDir(), "old"), t.TempDir()
+			rename(t, moved, oldDisk)
+			if err := os.CopyFS(newDisk, os.DirFS(oldDisk)); err != nil {
+				t.Fatal(err)
+			}
+			relink(t, moved, oldDisk)
+			_, stop := runningMember(t, o)
+			relink(t, moved, newDisk)
+			stop()
+			mark := filepath.Join(o.DataDir, deletedFile)
+			if _, err := Open(o); !errors.Is(err, want) || !strings.Contains(err.Error(), "put the copy in place, delete "+mark) {
+				t.Fatalf("it starts again with %v", err)
+			}
+			if err := os.Remove(mark); err != nil {
+				t.Fatal(err)
+			}
+			if after := token(t, o); after <= before {
+				t.Errorf("the copy had token %d, and the agent goes on with %d", before, after)
+			}
+		})
+	}
+}
+
+// relink makes path a symbolic link to target, in one step.
+func relink(t *testing.T, path, target string) {
+	t.Helper()
+	if err := os.Symlink(target, path+".new"); err != nil {
+		t.Fatal(err)
+	}
+	rename(t, path+".new", path)
 }
