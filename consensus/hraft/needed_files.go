@@ -56,7 +56,13 @@ func (f neededFile) check() error {
 
 // CheckAccess returns an error if this process may not open a file, or enter its directory. mode is as in access(2).
 func CheckAccess(path string, mode uint32) error {
-	if err := unix.Access(path, mode); errors.Is(err, unix.EACCES) {
+	err := unix.Access(path, mode)
+	if errors.Is(err, unix.EACCES) {
+		// access(2) ignores the capabilities of users other than root. It still comes first, because this call needs
+		// faccessat2, which old kernels and seccomp filters do not know.
+		err = unix.Faccessat(unix.AT_FDCWD, path, mode, unix.AT_EACCESS)
+	}
+	if errors.Is(err, unix.EACCES) {
 		return fmt.Errorf("%s: %w: check that the agent's user (user id %d) owns it and its directories, and may use them",
 			path, err, os.Geteuid())
 	}
