@@ -6,6 +6,9 @@ import (
 	"testing"
 )
 
+// notInPrerequisiteState is the SQLSTATE with which the installer refuses.
+const notInPrerequisiteState = "55000"
+
 // ownSchema returns a client whose search_path is a new schema with a fence. It has seen the token 9 for "report".
 func ownSchema(t *testing.T, s store, schema string) client {
 	c := s.connect(t)
@@ -19,7 +22,6 @@ func ownSchema(t *testing.T, s store, schema string) client {
 
 // The installer refuses to replace a table that was moved, and warns if the table was dropped.
 func checkLostTable(t *testing.T, s store) {
-	const notInPrerequisiteState = "55000"
 	install := source(t, postgres)
 	c := ownSchema(t, s, `"Shop"`)
 	warns := func(when string) {
@@ -51,6 +53,48 @@ func checkLostTable(t *testing.T, s store) {
 	c.expect(notInPrerequisiteState, install)
 	c.run(regexp.MustCompile(`DROP FUNCTION [^,]+`).FindString(err.Error()) + ";" + install + s.alone("report", 1))
 	c.run("DROP SCHEMA private CASCADE;")
+}
+
+// A function that has moved still looks for its table in the old schema, so the installer must create none there.
+func checkMovedFence(t *testing.T, s store) {
+	const (
+		table    = `CREATE SCHEMA "New"; ALTER TABLE raftlock_tokens SET SCHEMA "New";`
+		function = `ALTER FUNCTION raftlock_fence SET SCHEMA "New";`
+		renamed  = `ALTER SCHEMA "Old" RENAME TO "New";`
+		cleanUp  = `DROP SCHEMA IF EXISTS "Old", "New", other, tenant CASCADE;`
+	)
+	install := source(t, postgres)
+	for name, move := range map[string]string{
+		"with its table":                 table + function,
+		"with its schema":                renamed + `CREATE SCHEMA "Old";`,
+		"from the path's first schema":   renamed + `CREATE SCHEMA other; SET search_path = "Old", other;`,
+		"from the path's second schema":  table + function + `CREATE SCHEMA other; SET search_path = other, "Old";`,
+		"to another schema than a table": table + "CREATE SCHEMA other; ALTER FUNCTION raftlock_fence SET SCHEMA other;",
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := ownSchema(t, s, `"Old"`)
+			defer c.run(cleanUp)
+			c.run(move)
+			if _, err := c.do(install); code(err) != notInPrerequisiteState || !strings.Contains(err.Error(), `"New"`) {
+				t.Fatalf("the installer says: %v", err)
+			}
+			ownSchema(t, s, "tenant")
+			c.run(`SET search_path = "New";` + install)
+			c.expect(stale, s.alone("report", 8))
+		})
+	}
+
+	c := ownSchema(t, s, `"Old"`)
+	defer c.run(cleanUp)
+	ownSchema(t, s, "tenant")
+	const down = "DROP FUNCTION raftlock_fence; DROP TABLE raftlock_tokens;"
+	if said := c.run(down + `SET search_path = "Old", other;` + install); said != "" {
+		t.Errorf("after a down-migration, the installer says: %s", said)
+	}
+	c.run(table + function + `DROP TABLE "New".raftlock_tokens;`)
+	if said := c.run(install); !strings.Contains(said, "accepts stale tokens") {
+		t.Errorf("without the table of a moved fence, the installer says: %q", said)
+	}
 }
 
 // Where default privileges give each new table to the web's roles, the guide's statement closes the table of tokens.

@@ -20,6 +20,7 @@ func TestPostgres(t *testing.T) {
 	t.Run("names", func(t *testing.T) { checkNames(t, direct) })
 	t.Run("schemas", func(t *testing.T) { checkSchemas(t, direct) })
 	t.Run("lost table", func(t *testing.T) { checkLostTable(t, direct) })
+	t.Run("moved fence", func(t *testing.T) { checkMovedFence(t, direct) })
 	t.Run("closed table", func(t *testing.T) { checkClosedTable(t, direct) })
 	t.Run("sqlguard", func(t *testing.T) { checkSQLGuard(t, direct) })
 	t.Run("savepoint", func(t *testing.T) { checkSavepoint(t, direct) })
