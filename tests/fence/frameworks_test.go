@@ -7,6 +7,8 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -15,7 +17,9 @@ import (
 // usual mistake. RAFTLOCK_PYTHON must have the packages of testdata/requirements.txt.
 func TestFrameworks(t *testing.T) {
 	s := startSite(t)
+	s.pg.asAdmin().connect(t).run("CREATE DATABASE other OWNER app;") // for applications with two databases
 	s.run(t, "Django", followDjango)
+	s.run(t, "Django with two databases", followDjangoWithTwoDatabases)
 	s.run(t, "SQLAlchemy", followSQLAlchemy)
 	s.run(t, "pgx", followPgx)
 	s.run(t, "Spring", followSpring)
@@ -41,18 +45,36 @@ func (p *project) refusesAtOnce(program, message string) {
 	p.fails("raftlock run report -- timeout 60 "+program, message)
 }
 
-func followDjango(p *project) {
+const (
+	django         = `"$PYTHON" -m django `
+	djangoAddsLine = django + `shell -c "import raftlock, report; report.add_line(raftlock.Client(), 'one')"`
+)
+
+// useDjango copies the recipe into an application with these settings, and returns the recipe's blocks.
+func (p *project) useDjango(settings string) []string {
 	code := blocks(p.t, recipes, "Django", 2)
 	p.usePython()
 	p.copyApplication("django")
-	p.env = append(p.env, "DJANGO_SETTINGS_MODULE=settings")
-	const django = `"$PYTHON" -m django `
+	p.env = append(p.env, "DJANGO_SETTINGS_MODULE="+settings)
 	p.succeeds(`psql -c "DROP TABLE reports";` + django + "makemigrations shop; cp fence.sql shop/migrations")
 	p.write("shop/migrations/0002_fence.py", code[0])
+	p.write("report.py", code[1])
+	return code
+}
+
+func followDjangoWithTwoDatabases(p *project) {
+	p.useDjango("two_databases")
+	p.installs(django + "migrate;" + django + "migrate --database reports")
+	p.writesUntilStale(p.pg, djangoAddsLine, "1", "RuntimeError: "+somebodyElse)
+	p.refusesAtOnce(strings.Replace(djangoAddsLine, "report.add_line", "from django.db import transaction; "+
+		"transaction.atomic('reports')(report.add_line)", 1), "durable atomic block cannot be nested")
+}
+
+func followDjango(p *project) {
+	code := p.useDjango("settings")
 	p.installs(django + "migrate")
 
-	const run = django + `shell -c "import raftlock, report; report.add_line(raftlock.Client(), 'one')"`
-	p.write("report.py", code[1])
+	const run = djangoAddsLine
 	p.writesUntilStale(p.pg, run, "1", "RuntimeError: "+somebodyElse)
 	p.writesUntilStale(p.pg, "BINDING=server "+run, "2", "RuntimeError: "+somebodyElse)
 	const caller = `"$PYTHON" callers.py `
@@ -60,7 +82,7 @@ func followDjango(p *project) {
 	p.refusesAtOnce(caller+"no-autocommit", "needs autocommit")
 	p.succeeds(caller + "test-case")
 	p.writesUntilStale(p.pg, caller+"marked-views", "6", "RuntimeError: "+somebodyElse)
-	p.writeChanged("report.py", code[1], "transaction.atomic(), ", "")
+	p.writeChanged("report.py", code[1], "transaction.atomic(db), ", "")
 	p.fails(run, "protects nothing outside a transaction")
 	p.fails("BINDING=server "+run, noFence)
 	p.fails(django+"flush --no-input --traceback", `TRUNCATE on "reports" has no fence`)
@@ -90,7 +112,10 @@ func followSQLAlchemy(p *project) {
 	p.write("report.py", code[2])
 	p.refusesAtOnce(caller+"after-a-query", "RuntimeError: commit before")
 	p.refusesAtOnce(caller+"in-the-connections-transaction", "RuntimeError: commit before")
-	p.writesUntilStale(p.pg, caller+"after-a-commit", "2", "RuntimeError: "+somebodyElse)
+	p.refusesAtOnce(caller+"flask-after-a-query", "RuntimeError: commit before")
+	for i, session := range []string{"after-a-commit", "scoped", "binds", "flask"} {
+		p.writesUntilStale(p.pg, caller+session, strconv.Itoa(2*(i+1)), "RuntimeError: "+somebodyElse)
+	}
 	p.writeChanged("report.py", code[2], "session.add(", "session.commit(); session.add(")
 	p.fails(caller+"after-a-commit", "closed transaction")
 }

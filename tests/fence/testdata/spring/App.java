@@ -6,7 +6,6 @@ import org.springframework.core.io.DefaultResourceLoader;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
-import org.springframework.transaction.support.TransactionTemplate;
 
 /** Calls the recipe on a JDBC URL. If changelogs follow the URL, it runs Liquibase instead. */
 public final class App {
@@ -14,11 +13,10 @@ public final class App {
     DataSource db = new DriverManagerDataSource(args[0]);
     if (args.length == 1) {
       try (Client client = new Client()) {
-        var transactions = new TransactionTemplate(new JdbcTransactionManager(db));
         if (Boolean.getBoolean("inTransaction")) {
-          transactions.getTransactionManager().getTransaction(transactions);
+          new JdbcTransactionManager(db).getTransaction(null);
         }
-        new Reports(client, new JdbcTemplate(db), transactions).addLine("one");
+        new Reports(client, new JdbcTemplate(db)).addLine("one");
       }
     }
     for (String changelog : List.of(args).subList(1, args.length)) {

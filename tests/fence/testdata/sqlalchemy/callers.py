@@ -3,13 +3,27 @@
 import sys
 
 import raftlock
-from models import Report, engine
+from flask import Flask
+from flask_sqlalchemy import SQLAlchemy
+from models import Base, Report, engine
 from report import add_lines
-from sqlalchemy import select
-from sqlalchemy.orm import Session
+from sqlalchemy import create_engine, select
+from sqlalchemy.orm import Session, scoped_session, sessionmaker
+
+OTHER_DATABASE = "postgresql+psycopg:///other"
+
+
+def flask_session() -> scoped_session[Session]:
+    """Returns the db.session of an application that keeps its reports in a second database."""
+    app = Flask(__name__)
+    app.config.update(SQLALCHEMY_DATABASE_URI=OTHER_DATABASE, SQLALCHEMY_BINDS={"reports": engine.url})
+    Base.metadata.info["bind_key"] = "reports"  # as __bind_key__ does
+    app.app_context().push()
+    return SQLAlchemy(app).session
+
 
 with engine.connect() as connection:
-    session = Session(engine)
+    session: Session | scoped_session[Session] = Session(engine)
     match sys.argv[1]:
         case "after-a-query":
             session.execute(select(Report))
@@ -19,4 +33,13 @@ with engine.connect() as connection:
         case "in-the-connections-transaction":
             connection.begin()
             session = Session(connection)
+        case "scoped":
+            session = scoped_session(sessionmaker(engine))
+        case "binds":
+            session = Session(create_engine(OTHER_DATABASE), binds={Report: engine})
+        case "flask":
+            session = flask_session()
+        case "flask-after-a-query":
+            session = flask_session()
+            session.execute(select(Report))
     add_lines(raftlock.Client(), session, ["one", "two"])
