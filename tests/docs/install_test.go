@@ -36,7 +36,9 @@ var unitName = regexp.MustCompile(`raftlock[\w-]*\.(?:service|socket)`)
 // that docs/install.md tells people to enable.
 func TestInstallScript(t *testing.T) {
 	to := t.TempDir()
-	install := exec.Command(filepath.Join(root, "deploy", "install.sh"))
+	// The second installation, as in an upgrade, changes nothing and keeps the settings.
+	const twice = `"$0"; echo 'name: a' >"$DESTDIR/etc/raftlock/sidecar.yaml"; cp -a "$DESTDIR" "$1"; "$0"; diff -r "$DESTDIR" "$1"`
+	install := exec.Command("sh", "-ec", twice, filepath.Join(root, "deploy", "install.sh"), filepath.Join(t.TempDir(), "first"))
 	install.Env = append(os.Environ(), "BIN="+bin, "DESTDIR="+to)
 	if out, err := ends(install); err != nil {
 		t.Fatalf("%v\n%s", err, out)

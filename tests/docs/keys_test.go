@@ -27,7 +27,9 @@ func TestKeyCommands(t *testing.T) {
 			if name, _ := b.mark("run by:"); name != "TestKeyCommands" {
 				continue
 			}
-			cmd := exec.Command("bash", "-c", b.text)
+			// After each block, the key is installed.
+			script := strings.ReplaceAll(b.text, "/etc/raftlock/", "installed-") + "cp cluster.key installed-cluster.key"
+			cmd := exec.Command("bash", "-ec", script)
 			cmd.Dir, cmd.Env = dir, append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"))
 			if out, err := ends(cmd); err != nil {
 				t.Errorf("%s: %v\n%s", b, err, out)

@@ -63,7 +63,7 @@ func (s *tenantSite) setUpSidecar(h *siteHost, tenant string) {
 
 func (s *tenantSite) rotateToken(p *procedure) {
 	const oldHash = "      - sha256:5d8a93f0...\n"
-	release := s.shop.holds("report")
+	release, create := s.shop.holds("report"), p.blocks[0]
 	p.see(s.server.shell)
 	s.server.replace("tenants.yaml", "    tokens:\n"+oldHash, p.yaml())
 	p.run(s.shop.shell)
@@ -72,11 +72,21 @@ func (s *tenantSite) rotateToken(p *procedure) {
 	s.server.sees("raftlock members --tenant shop", "NAME TOKEN EXPIRES TOKEN-IN-FILE PINS\nshop/web sha256:e97b16ac - sha256:e97b16ac sha256:c41e07b2")
 	s.server.sees("raftlock status", "healthy: yes...")
 	release()
+	p.run(s.server.shell)
+	s.beginsAnew(create, "e97b16ac")
+}
+
+// beginsAnew expects that the first step of the next rotation prints another hash than that of the last.
+func (s *tenantSite) beginsAnew(create block, last string) {
+	out, err := ends(s.server.shell(exchanges(create.text)[0].command))
+	if err != nil || strings.Contains(string(out), s.values[last]) {
+		s.t.Errorf("%s, in the second rotation: %v\n%s", create, err, out)
+	}
 }
 
 func (s *tenantSite) rotateCertificate(p *procedure) {
 	const oldPin = "sha256:c41e07b2..."
-	release := s.shop.holds("report")
+	release, create := s.shop.holds("report"), p.blocks[0]
 	p.see(s.server.shell)
 	s.shop.replace("sidecar.yaml", "server-pin: ["+oldPin+"]\n", p.yaml())
 	s.shop.start()
@@ -86,6 +96,8 @@ func (s *tenantSite) rotateCertificate(p *procedure) {
 	s.shop.start()
 	s.shop.sees("raftlock status", "healthy: yes...")
 	release()
+	p.run(s.server.shell)
+	s.beginsAnew(create, "7f30d5e8")
 }
 
 func (s *tenantSite) addTenant(p *procedure) {
