@@ -23,6 +23,10 @@
 -- A trigger with a column converts the whole row with to_jsonb. That is slow for very large values, and
 -- fails for a json value that contains the character U+0000.
 --
+-- For bulk loads, a trigger without FOR EACH ROW is faster. Use that only on a table that is not partitioned
+-- and has no parent: it misses writes that name another table. It also needs the fence in an earlier
+-- statement, even if no row changes.
+--
 -- This file is one statement, and can be run again. It avoids what drivers and string literals would
 -- replace, such as question marks, percent signs and backslashes.
 DO $install$
