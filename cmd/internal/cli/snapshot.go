@@ -52,7 +52,7 @@ func newSnapshotSave() *cobra.Command {
 will do. FILE appears only when complete and synced; "-" is standard output, and ignores
 --json. If you compress the file, decompress it before you inspect or restore it.`,
 		Example: `  raftlock snapshot save "locks-$(date +%F).snap"
-  raftlock snapshot save locks.snap && gzip --force locks.snap`,
+  raftlock snapshot save "locks-$(date +%F).snap" && gzip "locks-$(date +%F).snap"`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return a.save(cmd, args[0], stale, force) },
 	}
@@ -120,7 +120,7 @@ func explainSave(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, backup.ErrExists):
-		return exit(exitcode.Usage, fmt.Errorf("%w; --force replaces it", err))
+		return exit(exitcode.Usage, fmt.Errorf("%w; give each backup a name of its own, as with the date, or else --force replaces it", err))
 	case errors.Is(err, backup.ErrDamaged):
 		return exit(exitcode.NotAcquired, fmt.Errorf("nothing was saved, because the agent sent a %w; try again", err))
 	}
