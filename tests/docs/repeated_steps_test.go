@@ -30,11 +30,11 @@ kubectl() {
 	*'key new') raftlock-sidecar key new ;;
 	*'/dev/stdin --dry-run'*) cat ;;
 	*--dry-run*) cat raftlock.key ;;
-	*'/dev/stdin') cat >copy ;;
+	*'billing apply'*) cat >copy ;;
 	*'delete secret'*) touch deleted ;;
 	*replace*) cat >secret ;;
 	*'secret tls'*) mkdir tls-secret ;;
-	*'snapshot save'*) echo backup ;;
+	*'snapshot save'*) echo "${BACKUP:-backup}" ;;
 	esac
 }
 `
@@ -53,12 +53,15 @@ func TestRepeatedStepsLoseNothing(t *testing.T) {
 		"the certificate's pin":    {"kubernetes.md", "openssl req", `step | grep sha256: && rm tls.* && ! step | grep sha256:`},
 		"adding a key":             {operate, "key new", `echo old >secret; FAIL=get step; step; step; grep -x old secret && grep rlk1: secret`},
 		"removing the old key":     {operate, "tail -n 1", `printf 'old\nnew\n' >raftlock.key; FAIL=replace step; step; step; test "$(cat secret)" = new`},
-		"the previous backup":      {operate, "snapshot save", `step; FAIL=save step; grep backup locks.snap`},
-		"a backup is private":      {operate, "snapshot save", `umask 022; step; test "$(stat -c %a locks.snap)" = 600`},
+		"the previous backup":      {operate, "snapshot save", `step; FAIL=save step; grep backup locks-*.snap`},
+		"the last good backup":     {operate, "snapshot save", `step; date() { echo later; }; BACKUP=empty step; grep backup locks-*.snap`},
+		"a backup is private":      {operate, "snapshot save", `umask 022; step; test "$(stat -c %a locks-*.snap)" = 600`},
 		"a key that pods still use": {"kubernetes-tenants.md", "delete secret",
 			`FAIL=status step; test ! -e deleted && test ! -e helm.log && step && test -e deleted && test -e helm.log`},
 		"the copy of the key": {"kubernetes-sidecar.md", "base64 -d",
-			`echo old >secret; FAIL=get step; test ! -e copy && step && cmp secret copy`},
+			`echo old >secret; FAIL=get step; test ! -e copy && step && echo new >secret && step && cmp secret copy`},
+		"a newer component": {"kubernetes-sidecar.md", "cp -r",
+			`mkdir -p myapp deploy/kubernetes/tenant; step; touch deploy/kubernetes/tenant/new; step; test -e myapp/raftlock/new`},
 		"a voter that still votes": {operate, "admin drain", `FAIL=drain step; test ! -e helm.log && step && test -e helm.log`},
 	} {
 		t.Run(name, func(t *testing.T) {

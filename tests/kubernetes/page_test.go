@@ -172,6 +172,7 @@ func TestRestoreOnNewVolumes(t *testing.T) {
 	s.follow("kubernetes-operate.md", "Save a backup")
 	s.sh(loseEveryVolume)
 	s.until("(agent raftlock-0 status || true) | grep -e --join-only")
+	s.sh("cp locks-*.snap locks.snap")
 	s.follow("dead-node.md", "Every volume is lost")
 	s.until("agent raftlock-0 status")
 	s.wantTokenAbove(token + 1_000_000) // a restore makes tokens jump, and an empty cluster does not
@@ -201,6 +202,7 @@ func TestEmptiedVotersJoinTheSurvivors(t *testing.T) {
 	s.follow("kubernetes.md", "Set joinOnly")
 	s.follow("kubernetes-operate.md", "Save a backup")
 	token = lose()
+	s.sh("cp locks-*.snap locks.snap")
 	s.sh(s.steps("dead-node.md", "Every volume is lost")[1])
 	s.until("agent raftlock-0 status")
 	s.wantTokenAbove(token)
