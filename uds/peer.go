@@ -46,6 +46,7 @@ type Peer struct {
 	Groups []uint32
 	Place  Place
 
+	kernel *Kernel
 	bootID string
 	inode  uint64 // see Recorded.PidfdInode
 	// exit is nil if this host cannot report when the process exits.
@@ -146,7 +147,7 @@ func (k *Kernel) peerOf(c *net.UnixConn, e *exits) (*Peer, error) {
 }
 
 func (k *Kernel) peerOfSocket(socket int, e *exits) (*Peer, error) {
-	p := &Peer{PIDNamespace: k.pidNamespace, InitialNamespace: k.initialNamespace, bootID: k.bootID}
+	p := &Peer{PIDNamespace: k.pidNamespace, InitialNamespace: k.initialNamespace, kernel: k, bootID: k.bootID}
 	err := p.readCredentials(socket)
 	if err != nil {
 		return nil, err

@@ -36,3 +36,11 @@ func parseStat(line []byte) (command string, startTicks uint64, err error) {
 	}
 	return string(rest[:end]), ticks, nil
 }
+
+// parseParent reads the parent's PID, which follows the name and the state, from a line that parseStat
+// accepts. It is 0 if the parent is in an outer PID namespace.
+func parseParent(line []byte) int32 {
+	fields := bytes.Fields(line[bytes.LastIndexByte(line, ')')+1:])
+	parent, _ := strconv.ParseInt(string(fields[1]), 10, 32)
+	return int32(parent)
+}
