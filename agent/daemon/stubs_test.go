@@ -38,7 +38,7 @@ func TestGeneratedStubsAreEnough(t *testing.T) {
 	}{
 		{name: "policy", policy: "rules: [{who: anyone, may: [take], locks: report}, {who: anyone, may: [read]}]", refusal: api.Reason_REASON_DENIED},
 		{name: "policy's quota", policy: anyone + "quotas: [{who: anyone, sessions: 2}]", refusal: api.Reason_REASON_LIMIT},
-		{name: "drain", drain: true, refusal: api.Reason_REASON_QUEUE_FULL},
+		{name: "drain", drain: true, refusal: api.Reason_REASON_OK}, // it spares the process of a holder
 		{name: "rate limit", flags: []string{"--limit-rate", "1", "--limit-burst", "50"}, refusal: api.Reason_REASON_RATE_LIMITED},
 		{name: "tenant", tenant: "locks: [shop/], quotas: {requests-per-second: 5}", refusal: api.Reason_REASON_RATE_LIMITED},
 	} {
@@ -84,6 +84,9 @@ func TestGeneratedStubsAreEnough(t *testing.T) {
 			}
 			waiter.end()
 			agent.Await(t, "no session", func(s raftlock.Status) bool { return s.Agent != "" && s.Sessions == 0 })
+			if c.drain && firstRefusal(t, conn) != api.Reason_REASON_QUEUE_FULL {
+				t.Error("the drain does not refuse a process that holds nothing")
+			}
 		})
 	}
 }

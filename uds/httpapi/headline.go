@@ -59,7 +59,7 @@ func assess(st *api.StatusResponse) (h Health, headline, detail string) {
 		return h, "This agent reaches no leader.", "Meanwhile nobody on this host gets a lock. An election takes a few seconds. " +
 			"If this stays, see whether another agent reaches one. " + held
 	case health.Draining:
-		return h, "This agent is being drained.", "Nobody on this host gets a new lock. Locks that are held stay held."
+		return h, "This agent is being drained.", "Locks that are held stay held. Nobody but their holders gets a new lock."
 	case health.Full:
 		cure := "Release locks, or free disk space."
 		if st.GetStateMaxBytes() == 0 { // not even an empty state would fit

@@ -25,7 +25,7 @@ const (
 
 // Drain prepares this agent to be stopped, and reports the progress. Its leadership and its voter
 // role move to other agents. It refuses new sessions and acquires, unless it has to wait for
-// another host's drain.
+// another host's drain, or the caller is part of the work for which it waits.
 func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainResponse, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
@@ -45,6 +45,10 @@ func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainRespo
 	}
 	_, refuses := sessions.Draining()
 	out.WaitsForTurn = !refuses
+	if free && d.awaitsResumes(ctx) {
+		free, out.Outlook = false, append(out.Outlook, "this agent has restarted, and holders may still reconnect")
+	}
+	spared := sessions.PlainSpared()
 	held := d.heldHere(ctx)
 	if q.Revoke && refuses {
 		d.revoke(ctx, held)
@@ -59,8 +63,7 @@ func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainRespo
 		out.WaitsForTurn, out.Outlook = false, []string{"the drain was cancelled"}
 		return out, nil
 	}
-	if out.Ready = free && len(held) == 0; out.Ready {
-		sessions.MayStop()
+	if out.Ready = free && len(held) == 0 && sessions.MayStop(spared); out.Ready {
 		out.Outlook = slices.Concat(out.Outlook, describeWaiters(sessions.Waiters(), d.s.a.Plain().Waiters()))
 	}
 	return out, nil
@@ -88,19 +91,54 @@ func (d *Admin) cancelDrain(ctx context.Context) {
 }
 
 // admitAcquire refuses new acquires while this agent is being drained. An acquire by the current
-// owner is a renewal, and stays allowed.
-func (s *API) admitAcquire(ctx context.Context, q *api.AcquireRequest) error {
+// owner is a renewal, and stays allowed. settled is nil unless the drain spares the caller: see SparePlain.
+func (s *API) admitAcquire(ctx context.Context, q *api.AcquireRequest) (settled func(), err error) {
 	if _, drained := s.a.Sessions().Draining(); !drained || command.ValidName(q.Lock) != "" {
-		return nil
+		return nil, nil
+	}
+	if settled, ok := s.spare(ctx, q); ok {
+		return settled, nil
 	}
 	r, err := s.getBy(ctx, &linkpb.Query{Upkeep: true, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: q.Lock}}})
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case plainHold(r.Lock, q.Owner) == nil:
-		return s.refusal(session.ErrDrained, changes)
+		return nil, s.refusal(session.ErrDrained, changes)
 	}
-	return nil
+	return nil, nil
+}
+
+// spare is SparePlain for the calling process. A caller over TCP has none, and is never spared.
+func (s *API) spare(ctx context.Context, q *api.AcquireRequest) (settled func(), ok bool) {
+	if s.cfg.Peer == nil {
+		return nil, false
+	}
+	peer, ok := s.cfg.Peer(ctx)
+	if !ok {
+		return nil, false
+	}
+	defer peer.Release()
+	return s.a.Sessions().SparePlain(peer, q.Lock, q.Owner)
+}
+
+// awaitsResumes reports whether locks from before this agent's restart may still be missing in heldHere. A
+// session that nobody resumes delays the drain by resumeTimeout at most.
+func (d *Admin) awaitsResumes(ctx context.Context) bool {
+	sessions := d.s.a.Sessions()
+	if d.s.a.ClusterID() == "" { // it may be about to find its cluster again, and has no leader to ask
+		return sessions.Uptime() < resumeTimeout || sessions.Resuming()
+	}
+	if since, on := sessions.Draining(); on && since < resumeTimeout {
+		ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
+		defer cancel()
+		earlier := &linkpb.ListSessions{Agent: d.s.a.Name(), NotIncarnation: sessions.Incarnation(), Limit: 1}
+		r, err := d.s.a.Plain().Query(ctx, &linkpb.Query{Upkeep: true, Query: &linkpb.Query_Sessions{Sessions: earlier}})
+		if err != nil || len(r.Sessions) > 0 {
+			return true
+		}
+	}
+	return sessions.Resuming() // asked last, because a session that resumes leaves the leader's list
 }
 
 // localHold is a hold of a session or an owner that uses this agent.
@@ -109,13 +147,16 @@ type localHold struct {
 	// sharer is the holder's session, if others can share the lock. The token cannot identify one
 	// holder of a shared lock.
 	sharer fsm.ID
+	// spares is true for a session's lock from before the drain, whose holder can go on taking others.
+	spares bool
 }
 
 // heldHere returns the locks that are held through this agent, by name.
 func (d *Admin) heldHere(ctx context.Context) []*localHold {
 	var out []*localHold
 	for _, h := range d.s.a.Sessions().Holds() {
-		out = append(out, &localHold{&api.LocalHold{Lock: h.Lock, Token: h.Token, Owner: h.Identity, Pid: h.PID, Revoked: h.Revoked}, h.Sharer})
+		hold := &api.LocalHold{Lock: h.Lock, Token: h.Token, Owner: h.Identity, Pid: h.PID, Revoked: h.Revoked}
+		out = append(out, &localHold{LocalHold: hold, sharer: h.Sharer, spares: !h.DuringDrain})
 	}
 	asking, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
@@ -136,7 +177,8 @@ func (d *Admin) heldHere(ctx context.Context) []*localHold {
 		// With several holders, Revoked describes only the first. Revoking a hold twice is
 		// harmless.
 		revoked := err == nil && r.Locks[0].Revoked && len(r.Locks[0].HeldBy) == 0
-		out = append(out, &localHold{&api.LocalHold{Lock: h.Lock, Token: h.Token, Owner: h.Owner, Revoked: revoked}, sharer})
+		hold := &api.LocalHold{Lock: h.Lock, Token: h.Token, Owner: h.Owner, Revoked: revoked}
+		out = append(out, &localHold{LocalHold: hold, sharer: sharer})
 	}
 	slices.SortStableFunc(out, func(a, b *localHold) int { return strings.Compare(a.Lock, b.Lock) })
 	return out
@@ -147,7 +189,7 @@ func (d *Admin) heldHere(ctx context.Context) []*localHold {
 func (d *Admin) revoke(ctx context.Context, held []*localHold) {
 	var all sync.WaitGroup
 	var begun []*localHold
-	for _, h := range held {
+	for _, h := range sparingFirst(held) {
 		if h.Revoked || h.Token == 0 || len(begun) == revokedAtOnce {
 			continue
 		}
@@ -170,6 +212,20 @@ func (d *Admin) revoke(ctx context.Context, held []*localHold) {
 		d.LogChange(ctx, slog.LevelWarn, "locks force-released for the drain",
 			"holds", len(done), "first", done[0].Lock, "last", done[len(done)-1].Lock, "by", byAdministrator)
 	}
+}
+
+// sparingFirst returns the holds in the order in which to revoke them. In the order of their names, a holder
+// that keeps taking many new locks could put off the revocation of its older one for ever.
+func sparingFirst(held []*localHold) []*localHold {
+	var first, rest []*localHold
+	for _, h := range held {
+		if h.spares {
+			first = append(first, h)
+		} else {
+			rest = append(rest, h)
+		}
+	}
+	return append(first, rest...)
 }
 
 // drainTurn says whether this agent's drain may proceed, or must wait for another host's drain.
@@ -269,6 +325,9 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 
 // noticeTimeout bounds each wait of a drain for the leader, which reviews the members once a second.
 const noticeTimeout = 2 * time.Second
+
+// resumeTimeout is how long a drain waits for clients to reconnect after this agent's restart.
+const resumeTimeout = 5 * time.Second
 
 // handOverTimeout is how long a drain waits for the leadership transfer. After that the agent may
 // be stopped anyway, and tries the transfer again at shutdown.

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftlock/raftlock/agent/local/session"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -159,6 +161,23 @@ func TestDrainOfPlainHolds(t *testing.T) {
 		a.lock = nil // it was released at another agent
 		if r, err := d.Drain(t.Context(), &api.DrainRequest{}); err != nil || !r.Ready || r.Holds != 0 {
 			t.Errorf("%v, %v", r, err)
+		}
+	})
+}
+
+// An agent that has just started knows neither its cluster nor its holders.
+func TestDrainOfAnAgentWithoutACluster(t *testing.T) {
+	withAdmin(t, func(t *testing.T, a *scripted, d *Admin) {
+		started := time.Now()
+		a.cluster, a.sessions = "", session.New(session.Config{
+			Clock: func() time.Duration { return time.Since(started) }, Log: slog.New(slog.DiscardHandler), Wake: func() {},
+		})
+		if r, err := d.Drain(t.Context(), &api.DrainRequest{}); err != nil || r.Ready {
+			t.Errorf("right after the start: %v, %v", r, err)
+		}
+		time.Sleep(resumeTimeout)
+		if r, err := d.Drain(t.Context(), &api.DrainRequest{}); err != nil || !r.Ready {
+			t.Errorf("later: %v, %v", r, err)
 		}
 	})
 }

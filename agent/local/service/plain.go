@@ -72,10 +72,16 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 		return nil, err
 	}
 	defer leave()
-	if err := s.admitAcquire(ctx, q); err != nil {
+	settled, err := s.admitAcquire(ctx, q)
+	if err != nil {
 		s.a.Plain().ExplainRefusedRenewal(q.Lock, q.Owner, 0)
 		s.cfg.Metrics.Acquired(measure.Refused)
 		return nil, err
+	}
+	queued := lasts
+	if settled != nil {
+		defer settled()
+		queued = func() { lasts(); settled() }
 	}
 	ask, err := s.plainAsk(q, identity)
 	if err != nil {
@@ -103,7 +109,7 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 		}).Stop()
 		s.stopWhenDenied(waiting, q.Lock, stopWaiting)
 	}
-	l, err := s.take(plain.WhenQueued(waiting, lasts), ask, terms, wait)
+	l, err := s.take(plain.WhenQueued(waiting, queued), ask, terms, wait)
 	if err != nil {
 		claim.End()
 		return nil, asTimeout(request, s.waitOver(ctx, q, err))

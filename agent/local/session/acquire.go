@@ -20,8 +20,8 @@ import (
 )
 
 // acquire checks the drain, rate limit, validity and policy, and then sends the request to the
-// leader. If terms is nil, the lock is exclusive.
-func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace) {
+// leader. If terms is nil, the lock is exclusive. drained is true if a drain refuses the caller new locks.
+func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace, drained bool) {
 	if q.GetSeq() == 0 {
 		s.sendAnswer(&api.Answer{Reason: api.Reason_REASON_INVALID, Detail: "acquire: seq must be at least 1, got 0"})
 		return
@@ -39,7 +39,7 @@ func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace) {
 			s.refuseAcquire(q, t, no.why, no.detail)
 			return
 		}
-		if s.host.draining {
+		if drained {
 			s.refuseAcquire(q, t, DrainReason, drainText)
 			return
 		}

@@ -19,13 +19,14 @@ import (
 func (h *Host) attach(r *api.SessionRequest, str *stream, peer Peer) (*streamOwner, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	drained := h.draining && r.GetOpen() != nil && h.drainRefuses(peer, keyHash(peer, r.GetOpen().ProcessKey), nil)
 	if h.closed {
 		return nil, ErrClosed
 	}
 	now := h.readClock()
 	switch q := r.Request.(type) {
 	case *api.SessionRequest_Open:
-		return h.open(q.Open, r, str, peer, now)
+		return h.open(q.Open, r, str, peer, now, drained)
 	case *api.SessionRequest_Resume:
 		return h.resume(q.Resume, r, str, peer, now)
 	case *api.SessionRequest_Join:
@@ -34,12 +35,15 @@ func (h *Host) attach(r *api.SessionRequest, str *stream, peer Peer) (*streamOwn
 	return nil, ErrFirst
 }
 
-func (h *Host) open(q *api.Open, r *api.SessionRequest, str *stream, peer Peer, now time.Duration) (*streamOwner, error) {
+// open opens a session, or repeats that. drained is true if a drain refuses the caller new sessions.
+func (h *Host) open(
+	q *api.Open, r *api.SessionRequest, str *stream, peer Peer, now time.Duration, drained bool,
+) (*streamOwner, error) {
 	if len(q.Session) == len(ID{}) && h.sessions[ID(q.Session)] == nil {
 		if h.refused != nil {
 			return nil, str.refuse(q.Seq, h.refused.why, h.refused.detail)
 		}
-		if h.draining {
+		if drained {
 			return nil, str.refuse(q.Seq, DrainReason, drainText)
 		}
 		if later, ok := h.admits(peer.Identity()); !ok {

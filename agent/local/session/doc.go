@@ -24,6 +24,7 @@
 //     sends requests to the leader, with the acknowledgements of acks.go. Under load, acquires wait in backlog.go.
 //   - deadline.go decides the holder deadline and finds lost holds. heartbeats.go renews leases.
 //   - exit.go handles the death of a process.
+//   - drain.go has the phases of a drain, and spare.go decides who still gets locks, by those of older.go.
 //   - host.go has the session table, link events and the tick. reconcile.go runs after a reconnect,
 //     at the pace of waves.go. attachment.go has a session's phase, and resync.go what it still has to settle.
 //

@@ -28,7 +28,7 @@ func (h *Host) CancelDrain() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.setLeaving(false)
-	h.draining = false
+	h.setDraining(false)
 }
 
 // Leave begins a drain: heartbeats now ask the leader to replace this agent as a voter. No request
@@ -50,11 +50,24 @@ func (h *Host) Leaving() bool {
 }
 
 // SetTurn sets whether this agent's drain may proceed, or must wait for another host's drain. Only
-// a proceeding drain refuses new sessions and acquires. After MayStop, the drain always proceeds.
+// a proceeding drain refuses new sessions and acquires, except to those whom it spares (spare.go).
+// After MayStop, the drain always proceeds.
 func (h *Host) SetTurn(turn bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.draining = h.leaving && turn || h.mayStop
+	h.setDraining(h.leaving && turn || h.mayStop)
+}
+
+// setDraining begins or ends the refusals. Each time they begin, all locks that were asked for until then
+// count as older. The caller holds mu.
+func (h *Host) setDraining(on bool) {
+	switch {
+	case !on:
+		h.older = nil
+	case !h.draining:
+		h.older = newOlderLocks(h.sessions)
+	}
+	h.draining = on
 }
 
 // setLeaving sets whether heartbeats report a drain to the leader. The caller holds mu.
@@ -71,12 +84,39 @@ func (h *Host) setLeaving(on bool) {
 // leader could reorder two almost simultaneous drains and let both agents stop.
 const stopPriority = 24 * time.Hour
 
-// MayStop notes that the administrator was told that this agent can be stopped.
-func (h *Host) MayStop() {
+// MayStop reports whether the administrator may be told that this agent can be stopped. If so, the drain spares
+// nobody from now on.
+//
+// The caller has found no hold, and plainSpared is what PlainSpared returned before it looked. MayStop returns
+// false if work may have begun since: a wait was granted, or its process has taken a plain lock.
+func (h *Host) MayStop(plainSpared uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.mayStop = h.draining
+	if h.plainSpared != plainSpared || len(h.holds()) > 0 {
+		return false
+	}
+	h.mayStop, h.older = h.draining, nil
+	return true
 }
+
+// Resuming reports whether a session from before this agent's restart may hold locks that it has not listed yet.
+func (h *Host) Resuming() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	now := h.readClock()
+	for _, s := range h.sessions {
+		if !s.resync.listed && now < s.lease.latest() {
+			return true
+		}
+	}
+	return false
+}
+
+// Uptime returns how long ago this run of the agent began.
+func (h *Host) Uptime() time.Duration { return h.cfg.Clock() - h.startedAt }
+
+// Incarnation returns the random id of this run of the agent.
+func (h *Host) Incarnation() uint64 { return h.cfg.Incarnation }
 
 // Draining reports whether this agent refuses new locks because of a drain, and how long ago that
 // drain was asked for.
@@ -101,19 +141,28 @@ type Hold struct {
 	Revoked  bool
 	// Sharer is the session's id if the hold is shared, and zero otherwise.
 	Sharer ID
+	// DuringDrain is true if the lock was asked for during a drain that still spares holders.
+	DuringDrain bool
 }
 
 // Holds returns every lock that sessions of this host hold, sorted by name. Requests that wait in
-// the queue of their lock are not in the list.
+// the queue of their lock are not in the list. Those that SparePlain has allowed are, with their owner as Identity.
 func (h *Host) Holds() []Hold {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	return h.holds()
+}
+
+func (h *Host) holds() []Hold {
 	var out []Hold
+	for asked := range h.unsettled {
+		out = append(out, *asked)
+	}
 	for _, s := range h.sessions {
 		for _, e := range s.entries {
 			if waits := e.answered && !e.held(); e.acquire && !waits && !e.lost {
 				hold := Hold{
-					Lock: e.lock, Token: e.token, Revoked: e.revoked,
+					Lock: e.lock, Token: e.token, Revoked: e.revoked, DuringDrain: h.older != nil && !h.older.has(s, e),
 					Identity: s.opener.peer.Identity(), PID: s.opener.peer.Process().GetPid(),
 				}
 				if e.mode == command.Mode_MODE_SHARED {

@@ -10,7 +10,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// An agent that is being drained takes nothing new. What exists goes on: a session is
+// An agent that is being drained takes nothing new from those who hold no lock. What exists goes on: a session is
 // resumed, another process joins it, a wait becomes a hold, and a hold is released.
 func TestDrainRefusesOnlyWhatIsNew(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
@@ -21,6 +21,8 @@ func TestDrainRefusesOnlyWhatIsNew(t *testing.T) {
 		a.acquire(4, "w") // nobody answers it
 		s.frames()
 		a.heard()
+		other := who{pid: 2, ticks: 2}
+		idle := s.openedAs(other)
 		s.h.Leave()
 		s.h.SetTurn(true)
 		if !s.beat().Leaving {
@@ -30,11 +32,11 @@ func TestDrainRefusesOnlyWhatIsNew(t *testing.T) {
 			t.Errorf("waiting: %+v, want %+v", got, want)
 		}
 
-		a.acquire(5, "z")
-		if all := a.heard(); len(all) != 1 || all[0].GetAnswer().GetReason() != api.Reason_REASON_QUEUE_FULL {
+		idle.acquire(2, "z")
+		if all := idle.heard(); len(all) != 1 || all[0].GetAnswer().GetReason() != api.Reason_REASON_QUEUE_FULL {
 			t.Errorf("a new acquire: %v", all)
 		}
-		newcomer := s.connect(&app{id: ID{9}, exited: make(chan struct{})})
+		newcomer := s.connectAs(other, nil)
 		newcomer.open(1, usualTTL)
 		if all := newcomer.heard(); len(all) != 1 || all[0].GetAttached().GetReason() != api.Reason_REASON_QUEUE_FULL {
 			t.Errorf("a new session: %v", all)
@@ -78,7 +80,7 @@ func TestAgentThatMayStopStaysFirst(t *testing.T) {
 		if b := s.beat(); b.LeavingNanos >= uint64(stopPriority) {
 			t.Errorf("leaving for %v before anybody was told", time.Duration(b.LeavingNanos))
 		}
-		s.h.MayStop()
+		s.h.MayStop(0)
 		if b := s.beat(); b.LeavingNanos < uint64(stopPriority) {
 			t.Errorf("leaving for %v only", time.Duration(b.LeavingNanos))
 		}

@@ -84,6 +84,9 @@ func (e *entry) reported() bool { return e.grant >= grantReported }
 // inUse reports whether the application may be relying on the hold.
 func (e *entry) inUse() bool { return e.reported() && !e.lost }
 
+// givenBack reports whether the application has let go of the hold, even if the release is not applied yet.
+func (e *entry) givenBack() bool { return e.clientEnd != api.HoldEnd_HOLD_END_UNSPECIFIED }
+
 // note copies the token, mode and release request of a hold from the cluster's answer.
 func (e *entry) note(st *command.Standing) {
 	if e.token != st.Token {

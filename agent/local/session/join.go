@@ -38,6 +38,9 @@ func (h *Host) join(q *api.Join, str *stream, peer Peer, now time.Duration) (*st
 		s.joined = append(s.joined, p)
 		s.watch(p)
 		s.addProcess(p)
+		if h.older != nil {
+			h.older.addProcess(s, p)
+		}
 	} else {
 		peer.Release()
 		if p.stream != nil {

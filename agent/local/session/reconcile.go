@@ -255,6 +255,9 @@ func (s *session) takeList(q *api.Reconcile) bool {
 		if e == nil {
 			e = &entry{seq: b.Seq, acquire: b.Lock != "", lock: b.Lock}
 			s.entries[b.Seq] = e
+			if s.host.older != nil && !s.resync.listed { // the request is from before this agent's restart
+				s.host.older.add(s, e)
+			}
 			if b.Token == 0 {
 				s.beginTimeline(e)
 			}

@@ -122,6 +122,7 @@ func (s *session) noteSequence(seq uint64) { s.next = max(s.next, seq+1) }
 func (s *session) handleOpener(p *process, str *stream, r *api.SessionRequest) bool {
 	s.host.mu.Lock()
 	defer s.host.mu.Unlock()
+	drained := (r.GetAcquire() != nil || r.GetTake() != nil) && s.host.drainRefuses(p.peer, p.keyHash, s)
 	if s.stream != str || s.host.sessions[s.id] != s {
 		return false // the stream was replaced or the session ended: ignore the request
 	}
@@ -132,9 +133,9 @@ func (s *session) handleOpener(p *process, str *stream, r *api.SessionRequest) b
 	case *api.SessionRequest_Beat:
 		p.beat(q.Beat.ClockNanos, now)
 	case *api.SessionRequest_Acquire:
-		s.acquire(q.Acquire, nil, r.Trace)
+		s.acquire(q.Acquire, nil, r.Trace, drained)
 	case *api.SessionRequest_Take:
-		s.acquire(q.Take.GetAcquire(), q.Take.GetAcquire().GetTerms(), r.Trace)
+		s.acquire(q.Take.GetAcquire(), q.Take.GetAcquire().GetTerms(), r.Trace, drained)
 	case *api.SessionRequest_Convert:
 		s.convert(q.Convert.Hold, q.Convert.Token, q.Convert.Number, &command.Command{Kind: &command.Command_Convert{Convert: &command.Convert{
 			Hold: q.Convert.Hold, Mode: command.Mode(q.Convert.Mode),
