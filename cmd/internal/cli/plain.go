@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -148,13 +149,15 @@ func (a *acquisition) awaitUnlessInterrupted(ctx context.Context, c *raftlock.Cl
 func (a *acquisition) await(ctx context.Context, c *raftlock.Client, stderr io.Writer) (raftlock.PlainLock, error) {
 	waiting, over := context.WithCancel(ctx)
 	var notice sync.WaitGroup
+	var refused atomic.Bool
 	if a.req.Wait > 0 && !a.quiet {
 		log := console.OpenLog(stderr)
 		defer log.Close()
 		w := runner.Waiting{Client: c, Socket: func() string { return a.socket }, Lock: a.req.Lock, Log: log}
+		w.Admitted = func() bool { return !refused.Load() }
 		notice.Go(func() { w.Report(waiting) })
 	}
-	l, err := acquireOrWait(ctx, c, a.req)
+	l, err := acquireOrWait(ctx, c, a.req, &refused)
 	over()
 	notice.Wait()
 	if by, ok := errors.AsType[interruptedBy](context.Cause(ctx)); ok && err != nil {

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
@@ -20,7 +21,10 @@ const repeatPause = 100 * time.Millisecond
 // acquireOrWait is Client.Acquire, but a wait goes on when its agent stops, and when its grant has
 // expired while this process was paused. The wait's limit counts from the start. Every attempt has
 // the same owner and request id, so the wait keeps its place if its lease has lasted.
-func acquireOrWait(ctx context.Context, c *raftlock.Client, req raftlock.PlainAcquire) (raftlock.PlainLock, error) {
+// refused is true while the agent's latest answer is QUEUE_FULL, as during a drain.
+func acquireOrWait(
+	ctx context.Context, c *raftlock.Client, req raftlock.PlainAcquire, refused *atomic.Bool,
+) (raftlock.PlainLock, error) {
 	if req.Wait == 0 {
 		return c.Acquire(traceparent.Continue(ctx), req)
 	}
@@ -28,6 +32,7 @@ func acquireOrWait(ctx context.Context, c *raftlock.Client, req raftlock.PlainAc
 	until := time.Now().Add(req.Wait)
 	for repeated := false; ; repeated = true {
 		l, err := c.Acquire(traceparent.Continue(ctx), req)
+		refused.Store(errors.Is(err, raftlock.ErrQueueFull))
 		if failed, ok := errors.AsType[*raftlock.Error](err); ok && repeated && !errors.Is(err, raftlock.ErrHeld) {
 			failed.Applied = raftlock.AppliedUnknown // an earlier attempt may have got the lock
 			err = explained{errortext.Parse(err.Error()).AfterRetry(), err}

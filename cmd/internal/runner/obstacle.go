@@ -52,10 +52,14 @@ type Waiting struct {
 	Lock   string
 	Terms  Terms
 	Log    *console.Log
+	// Admitted reports whether the agent has accepted the caller. A drain is then no obstacle.
+	Admitted func() bool
 }
 
 func (r *run) waiting() Waiting {
-	return Waiting{Client: r.client, Socket: r.cfg.socket, Lock: r.cfg.Lock, Terms: r.cfg.Terms, Log: r.log}
+	return Waiting{
+		Client: r.client, Socket: r.cfg.socket, Lock: r.cfg.Lock, Terms: r.cfg.Terms, Log: r.log, Admitted: r.admitted.Load,
+	}
 }
 
 // Report prints the lock's holder and any agent or cluster problem until ctx ends. The caller must
@@ -151,7 +155,7 @@ func (w Waiting) obstacle(ctx context.Context) string {
 		return s.Doing
 	case s.ClusterID == "":
 		return fmt.Sprintf("the agent is not ready yet: %s; see raftlock status", s.Doing)
-	case s.Draining:
+	case s.Draining && !w.Admitted():
 		return errortext.Drained
 	case s.Reach == "NO_QUORUM":
 		return "the agent reaches no quorum; see raftlock status"

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 	"unicode"
@@ -174,6 +175,8 @@ type run struct {
 	began  time.Time // when the wait for the lock began
 	// executed is true once the command was executed, so its work may have begun.
 	executed bool
+	// admitted is true once the agent has opened the session of the current attempt.
+	admitted atomic.Bool
 }
 
 func (r *run) printMessage(format string, args ...any) { printMessage(r.log, format, args...) }
