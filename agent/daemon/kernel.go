@@ -76,7 +76,7 @@ func (k *kernel) gone(p *command.Process) bool {
 	})
 }
 
-// process implements session.Peer.
+// process implements session.Descendant.
 type process struct {
 	peer   *uds.Peer
 	exited <-chan struct{}
@@ -99,6 +99,13 @@ func (p *process) Command() string { return p.peer.Command }
 func (p *process) Same(q session.Peer) bool {
 	other, ok := q.(*process)
 	return ok && p.peer.Same(other.peer)
+}
+
+func (p *process) Ancestors() (found []session.Ancestor) {
+	for _, a := range p.peer.Ancestors() {
+		found = append(found, session.Ancestor(a))
+	}
+	return found
 }
 
 func (p *process) Exited() <-chan struct{} { return p.exited }
