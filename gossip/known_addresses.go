@@ -41,6 +41,15 @@ func (k *knownAddresses) dialled(t target, at netip.AddrPort, answered bool) {
 	}
 }
 
+// forgetAnswers makes all addresses of a target count as down, until they answer again.
+func (k *knownAddresses) forgetAnswers(t target) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for at := range k.of[t].answers {
+		k.of[t].answers[at] = false
+	}
+}
+
 // isDown reports whether nobody is known to answer at an address that is no member.
 func (k *knownAddresses) isDown(t target, at netip.AddrPort) bool {
 	k.mu.Lock()

@@ -39,9 +39,13 @@ func (j *joiner) watch(ctx context.Context, t target, random *rand.Rand) {
 	var work sync.WaitGroup
 	defer work.Wait()
 	running := make(chan struct{}, checksMax)
-	for ctx.Err() == nil {
+	for before := LeaderUnreached; ctx.Err() == nil; {
 		v := j.pool.view.Load()
 		leader, changed := j.pool.leader()
+		if leader == LeaderUnreached && before != LeaderUnreached {
+			j.addresses.forgetAnswers(t) // the leader may have been behind one of them
+		}
+		before = leader
 		if v.large() && !v.runsRaft && leader == LeaderElsewhere { // no check can become due
 			select {
 			case <-v.changed:
@@ -75,8 +79,8 @@ type check struct {
 
 func (c check) isNeeded() bool { return c.redial || len(c.ping) > 0 }
 
-// dueCheck decides what this agent checks now. While the cluster works, only its leader pings, so that idle agents
-// stay idle.
+// dueCheck decides what this agent checks now. While the cluster works, the others leave the pings to the leader,
+// so that idle agents stay idle. They cannot if it may have other targets.
 func (j *joiner) dueCheck(t target, v *view, leader Leader, random *rand.Rand) (c check) {
 	members, down := j.addresses.review(t, v)
 	if v.noCluster {
@@ -84,7 +88,8 @@ func (j *joiner) dueCheck(t target, v *view, leader Leader, random *rand.Rand) (
 	}
 	turn := random.IntN(j.sharers(v)) < watchTurnsPerSecond
 	c.redial = down && turn && !v.large() // a large pool has takeTurns
-	if leader == LeaderHere || leader == LeaderUnreached && turn {
+	leaderPings := leader == LeaderElsewhere && (v.otherJoinLists == 0 || v.large())
+	if leader == LeaderHere || turn && !leaderPings {
 		c.ping = members
 	}
 	return c

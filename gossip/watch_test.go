@@ -156,28 +156,47 @@ func TestLargePoolFindsASeedThatIsBackAtOnce(t *testing.T) {
 	})
 }
 
-// An address that has answered is dialled as seldom as ever, so the pool notices late that nobody is behind it.
+// An address that has answered is dialled as seldom as ever. So the pool notices late that nobody is behind it,
+// unless it loses its leader too.
 func TestSurvivorsBehindOnlyAService(t *testing.T) {
 	for _, survivors := range []int{2, 3, 20} {
 		withCrowd(t, survivors, []string{serviceAddress}, nil, func(t *testing.T, c *crowd) {
-			for _, down := range []time.Duration{0, 10 * time.Second, 40 * time.Second} {
-				const runs = 20
-				lost := 0
-				for range runs {
-					c.answers(serviceAddress)
-					time.Sleep(time.Minute + c.upTo(30*time.Second))
-					c.set(func() { clear(c.open) })
-					time.Sleep(down)
-					if _, founds := c.returnWiped(t, 3, serviceAddress); founds {
-						lost++
+			for _, o := range []outage{{voters: true}, {voters: false}} {
+				for _, down := range []time.Duration{0, 10 * time.Second, 40 * time.Second} {
+					const runs = 20
+					lost := 0
+					for range runs {
+						c.answers(serviceAddress)
+						c.runSeeds(o, nil)
+						time.Sleep(20*time.Second + c.upTo(30*time.Second))
+						cancel := c.stopSeeds(o)
+						time.Sleep(down)
+						_, founds := c.returnWiped(t, 3, serviceAddress)
+						if cancel(); founds {
+							lost++
+						}
 					}
-				}
-				if t.Logf("%d survivors, back after %v: %d second clusters in %d runs", survivors, down, lost, runs); down > 38*time.Second && lost > 0 {
-					t.Error("want none once every agent has found the Service dead")
+					t.Logf("%d survivors, voters %t, back after %v: %d second clusters in %d runs", survivors, o.voters, down, lost, runs)
+					if lost > 0 && (o.voters || down > 38*time.Second) {
+						t.Error("want none")
+					}
 				}
 			}
 		})
 	}
+}
+
+// The leader does not name the seed, which is back before gossip has missed it.
+func TestSurvivorWithItsOwnTargetsPingsThem(t *testing.T) {
+	seeds := []string{seedA}
+	withCrowd(t, 1, seeds, seeds, func(t *testing.T, c *crowd) {
+		v := *c.agents[0].view.Load()
+		v.others, v.otherJoinLists = v.others+1, 1
+		c.agents[0].view.Store(&v)
+		if _, founds := c.returnWiped(t, 1, seeds...); founds {
+			t.Error("the seed founds a second cluster")
+		}
+	})
 }
 
 func TestDialsOfADeadAddress(t *testing.T) {
