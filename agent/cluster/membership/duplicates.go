@@ -102,7 +102,8 @@ func (d *Duplicates) Problem() string {
 	case original != "":
 		return fmt.Sprintf("this agent has an outdated copy of the only voter, which ran at %s and does not answer now: "+
 			"start that voter again, and do not restart this agent. Only if the voter and its disk are gone for good, "+
-			"stop all applications and restart this agent, which then takes over without the latest locks: "+
+			"recover on a standby and empty this data directory, or else stop all applications and restart this agent, "+
+			"which then takes over without the latest locks: "+
 			"see docs/operate.md#an-outdated-copy-of-the-only-voter", original)
 	}
 	return ""

@@ -32,6 +32,9 @@ func (b *Bootstrap) logWaiting(v snapshot) {
 	if n.detail == "" && len(n.of) > 0 {
 		attrs = append(attrs, "of", n.of)
 	}
+	if b.cfg.JoinOnly {
+		attrs = append(attrs, "join_only", true)
+	}
 	if why := b.settingsHints(v); len(why) > 0 {
 		attrs = append(attrs, "hint", strings.Join(why, " "))
 	}
