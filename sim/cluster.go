@@ -25,6 +25,7 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/agent/local/session"
+	"github.com/raftlock/raftlock/agent/local/tenant"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/fsm"
@@ -71,6 +72,9 @@ type ClusterConfig struct {
 	CheckEvery uint64
 	// Consensus, if not nil, can change the Raft configuration of every agent.
 	Consensus func(*consensus.Config)
+	// Agent and Sidecar, if not nil, can change any setting of an agent or a tenant's sidecar at its start.
+	Agent   func(*agent.Config)
+	Sidecar func(*tenant.Config)
 	// Traces records the spans of every agent and application. If it is nil, there are
 	// none.
 	Traces trace.TracerProvider
@@ -283,6 +287,9 @@ func (m *Member) start() {
 		setTimers(&cfg.Consensus, patientTimeout)
 	}
 	cfg.Consensus.QueueMax = cmp.Or(c.cfg.QueueMax, cfg.Consensus.QueueMax)
+	if c.cfg.Agent != nil {
+		c.cfg.Agent(&cfg)
+	}
 	err := recovery.Finish(data)
 	var a *agent.Agent
 	if err == nil {
@@ -465,6 +472,9 @@ func (c *Cluster) Fatal(format string, args ...any) {
 	c.W.Fail(format, args...)
 	c.W.tb.FailNow()
 }
+
+// StopChecking turns the checkers off, for a test in which a recovery forks the log.
+func (c *Cluster) StopChecking() { c.Checks.blind() }
 
 // Close ends the applications, then the agents, and then the world.
 func (c *Cluster) Close() {

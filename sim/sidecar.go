@@ -35,6 +35,12 @@ func (c *Cluster) addSidecar(name string) *Member {
 	return m
 }
 
+// Sidecar is like Agent, for a tenant's sidecar.
+func (m *Member) Sidecar() *tenant.Sidecar {
+	s, _ := m.local().(*tenant.Sidecar)
+	return s
+}
+
 // everybody returns the members whose hosts are not lost, and the tenant's sidecars.
 func (c *Cluster) everybody() []*Member { return slices.Concat(c.present(), c.Sidecars) }
 
@@ -49,11 +55,15 @@ func (m *Member) startSidecar() {
 	if c.cfg.TCP {
 		logIn = h.network().logInAfterHandshakes
 	}
-	s, err := tenant.New(tenant.Config{
+	cfg := tenant.Config{
 		Name: h.Name, Join: join, Token: func() (string, error) { return honestToken, nil }, Dial: logIn,
 		Prefix: new(""), Store: dataDir{h.Disk.KV()}, Clock: h.Clock(), Log: c.logger(h), Gone: m.gone,
 		Rand: randReader{c.W.Rand(fmt.Sprintf("agent/%s/%d", h.Name, h.Incarnation()))},
-	})
+	}
+	if c.cfg.Sidecar != nil {
+		c.cfg.Sidecar(&cfg)
+	}
+	s, err := tenant.New(cfg)
 	if err != nil {
 		m.supervise(ctx, err)
 		return
