@@ -5,14 +5,13 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // Addressing tells the status what is wrong with this host's address, or with its name servers. Each
 // text is empty if nothing is. The functions may be nil, and must be quick.
 type Addressing struct {
-	// Lost says that the host no longer has the agent's address.
-	Lost func() string
 	// Loopback says that a loopback address in the settings keeps other hosts out. A proxy can make such
 	// settings work, so the status shows this only as the cause of another symptom.
 	Loopback string
@@ -32,6 +31,9 @@ func textOf(describe func() string) string {
 	}
 	return describe()
 }
+
+// addressLost reports whether the host no longer has the agent's address.
+func (a *Agent) addressLost() bool { return a.cfg.Problems.List()[problem.AddressLost] != "" }
 
 // loopbackProblem says which agent's loopback address keeps other hosts from connecting to it, or returns "".
 func (a *Agent) loopbackProblem() string {

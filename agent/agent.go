@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,7 +55,6 @@ type Agent struct {
 	publishing sync.Mutex // keeps an older state from being published after a newer one
 
 	clusterID atomic.Pointer[string]  // nil: this agent belongs to no cluster yet
-	problem   atomic.Pointer[string]  // see ReportProblem
 	stop      context.CancelCauseFunc // cancels Run; set before any part starts
 }
 
@@ -204,52 +202,6 @@ func (a *Agent) Recovery() *recovery.Recovery { return a.recovery }
 // Bootstrap returns the part that joins or creates the cluster, and reports the progress of the
 // first start.
 func (a *Agent) Bootstrap() *membership.Bootstrap { return a.bootstrap }
-
-// ReportProblem sets a text that says what is wrong with this agent. The status shows it
-// until ClearProblem is called.
-func (a *Agent) ReportProblem(text string) { a.problem.Store(&text) }
-
-// Doing describes what this agent is waiting for, or what is wrong with it. It is empty if the
-// agent is healthy.
-func (a *Agent) Doing() string {
-	if problem := a.problem.Load(); problem != nil {
-		return *problem
-	}
-	if duplicate := a.duplicates.Problem(); duplicate != "" {
-		return duplicate
-	}
-	if decide := a.recovery.Doing(); decide != "" {
-		return decide
-	}
-	if problem := a.member.Problem(); problem != "" {
-		return problem
-	}
-	if lost := textOf(a.cfg.Addressing.Lost); lost != "" {
-		return lost
-	}
-	if refused := textOf(a.cfg.CertificateProblem); refused != "" && a.leaderReached() == "" {
-		return refused
-	}
-	boot := a.bootstrap.Status()
-	switch {
-	case a.ClusterID() == "":
-		doing := strings.Join(append([]string{boot.Doing}, boot.Of...), " ")
-		if boot.List != "" {
-			doing += " (list " + boot.List + " of " + boot.Founder + ")"
-		}
-		if cause := a.whyApart(); cause != "" {
-			doing += "; " + cause
-		} else if a.cfg.Joins && a.peers.Alone() {
-			doing += a.withFailedJoin(findsNobody)
-		}
-		return doing
-	case a.isolated():
-		return seesNobody + cmp.Or(a.whyApart(), a.joinAdvice())
-	case len(boot.Clusters) > 1:
-		return "sees more than one cluster in its gossip pool: " + strings.Join(boot.Clusters, " ")
-	}
-	return ""
-}
 
 // Behind returns how many log entries this voter lacks, compared with what the leader
 // had applied when it answered the last heartbeat. 0 means that this agent has caught

@@ -13,6 +13,7 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
 	"github.com/raftlock/raftlock/agent/cluster/vitals"
 	"github.com/raftlock/raftlock/agent/local/audit"
+	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/consensus/hraft"
@@ -114,10 +115,11 @@ type Config struct {
 	UDPProblem    func() string
 	NameOfStopped func(serverID string) string
 	Addressing    Addressing
-	// RestartProblem says why the agent would not come back from a restart. CertificateProblem says why the dates of
-	// its certificate keep it from connecting to other agents. Each may be nil, must be quick, and returns "" if
-	// nothing is wrong.
-	RestartProblem, CertificateProblem func() string
+	// Problems has those that the daemon finds on the host. It may be nil.
+	Problems *problem.Board
+	// CertificateProblem says why the dates of the agent's certificate keep it from connecting to other agents, or
+	// returns "". It may be nil, and must be quick.
+	CertificateProblem func() string
 
 	// TracerProvider creates the spans of requests and commits. If it is nil, this agent creates no
 	// spans, but still propagates trace contexts.

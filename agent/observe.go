@@ -36,6 +36,7 @@ func (c *census) of(count func() session.Census) session.Census {
 func (a *Agent) observed() telemetry.State {
 	c := a.census.of(a.Census)
 	status := a.OwnStatus()
+	_, _, other := a.Problems().Report(false)
 	s := telemetry.State{
 		Active: c.Holds, Waiters: c.Waits, Sessions: c.Sessions, Backlog: a.Backlog(),
 		Holds: a.HoldAges,
@@ -44,7 +45,7 @@ func (a *Agent) observed() telemetry.State {
 			telemetry.ProblemDraining: a.Sessions().Leaving(), telemetry.ProblemDisk: a.vitals.DiskHangs(),
 			telemetry.ProblemGossip: a.gossipProblem() != "",
 			// Most short detours are harmless, and the alert's delay ignores them.
-			telemetry.ProblemOther: a.Doing() != "" || a.detour().Relay != "" || textOf(a.cfg.RestartProblem) != "",
+			telemetry.ProblemOther: other || a.detour().Relay != "",
 		},
 	}
 	if node := a.Node(); node != nil {

@@ -40,7 +40,7 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	} else {
 		causes, obstacle = append(a.detourOutlook(), a.blockedPorts(members)...), a.diskObstacle(members, a.router.Leader().ServerID)
 	}
-	if textOf(a.cfg.Addressing.Lost) != "" {
+	if a.addressLost() {
 		causes = nil // they would blame the firewall for what Doing explains
 	} else if outer := a.cfg.Addressing.Outer; outer != "" && a.seemsUnreachable(members) {
 		causes = slices.Insert(causes, 0, outer)
@@ -284,7 +284,7 @@ func (a *Agent) diskObstacle(members *linkpb.MembersAnswer, leader string) strin
 // gossipProblem says what keeps gossip from working. It is empty if no problem is known.
 func (a *Agent) gossipProblem() string {
 	symptom := a.gossipSymptom()
-	if symptom == "" || textOf(a.cfg.Addressing.Lost) != "" { // Doing reports a lost address
+	if symptom == "" || a.addressLost() { // Doing reports a lost address
 		return ""
 	}
 	return cmp.Or(a.loopbackProblem(), symptom)

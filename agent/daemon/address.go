@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/internal/chore"
 )
 
@@ -126,7 +127,7 @@ func (d *Daemon) followAddress(ctx context.Context, list func(bind string) ([]ne
 		if choice.lost != wasLost {
 			d.markAddressLost(choice.lost)
 		}
-		problem := ""
+		lost := ""
 		switch {
 		case next != bind:
 			if next == choice.former {
@@ -134,14 +135,14 @@ func (d *Daemon) followAddress(ctx context.Context, list func(bind string) ([]ne
 			}
 			return fmt.Errorf("%w: --bind %s was %s, and is now %s", ErrNewAddress, d.follows, bind, next)
 		case hostLacks(bind):
-			problem = lostAddressText(bind, cure)
+			lost = lostAddressText(bind, cure)
 		case advertised != bind && advertisesOwn && hostLacks(advertised):
-			problem = lostAddressText(advertised, "change --advertise, and restart the agent")
+			lost = lostAddressText(advertised, "change --advertise, and restart the agent")
 		}
-		if problem != "" && d.lostAddress() == "" {
-			d.log.Error("this host has lost the agent's address", "reason", problem)
+		if lost != "" && d.problems.List()[problem.AddressLost] == "" {
+			d.log.Error("this host has lost the agent's address", "reason", lost)
 		}
-		d.addressProblem.Store(problem)
+		d.problems.Set(problem.AddressLost, lost)
 	}
 }
 
@@ -188,12 +189,6 @@ func (c *addressChoice) next() (_ netip.Addr, cure string) {
 
 func lostAddressText(ip netip.Addr, cure string) string {
 	return fmt.Sprintf("this host no longer has the address %s, so other agents cannot connect to it: %s", ip, cure)
-}
-
-// lostAddress says which address this host has lost and what to do, or returns "".
-func (d *Daemon) lostAddress() string {
-	text, _ := d.addressProblem.Load().(string)
-	return text
 }
 
 // addresses returns the address on which the agent listens, and the one that it tells other agents.

@@ -23,6 +23,7 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
 	"github.com/raftlock/raftlock/agent/faults"
+	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/agent/local/service"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/consensus"
@@ -71,11 +72,10 @@ type Daemon struct {
 	cutRaft  context.CancelFunc
 
 	// follows is the interface or subnet from which opt.Bind was chosen, or "" if the settings have an address.
-	follows        string
-	addressProblem atomic.Value // see lostAddress
+	follows string
 
-	raftStores  atomic.Pointer[hraft.Stores] // those that the agent was last given, for dataWatch
-	restartText atomic.Pointer[string]       // see restartProblem
+	raftStores atomic.Pointer[hraft.Stores] // those that the agent was last given, for dataWatch
+	problems   problem.Board                // those of this host; the agent adds its own
 
 	resolver *resolver       // of a tenant's sidecar; otherwise nil
 	cuttable *faults.Network // the network of a test agent; otherwise nil
@@ -222,7 +222,7 @@ func (d *Daemon) openAgent() error {
 		TracerProvider: d.opt.Telemetry.TracerProvider(), Metrics: d.opt.Telemetry.Instruments(),
 	}
 	cfg.Joins, cfg.PreferLeader = len(d.opt.Join) > 0, d.opt.PreferLeader
-	cfg.RestartProblem, cfg.CertificateProblem = d.restartProblem, d.certificateProblem
+	cfg.Problems, cfg.CertificateProblem = &d.problems, d.certificateProblem
 	cfg.Zone, cfg.Machine = d.opt.Zone, d.opt.Machine
 	if d.opt.ReplaceAfter != never {
 		cfg.ReplaceAfter, cfg.ReplaceSooner = time.Duration(d.opt.ReplaceAfter), !d.opt.ReplaceAfterGiven
@@ -239,7 +239,7 @@ func (d *Daemon) openAgent() error {
 	cfg.Consensus.SnapshotInterval = d.opt.SnapshotInterval
 	cfg.Consensus.ApplyTimeout = max(cfg.Consensus.ApplyTimeout, 3*(cfg.Consensus.HeartbeatTimeout+cfg.Consensus.ElectionTimeout))
 	cfg.Addressing = agent.Addressing{
-		Lost: d.lostAddress, Loopback: d.opt.loopbackRemark(), Outer: d.opt.outerRemark(),
+		Loopback: d.opt.loopbackRemark(), Outer: d.opt.outerRemark(),
 		Unresolved: d.pool.LookupProblem, JoinFailed: d.pool.JoinProblem, DialProblem: d.trust.DialProblem,
 	}
 	d.adaptToDev(&cfg)

@@ -37,7 +37,6 @@ func (d *Daemon) openHost() (h hostParts, err error) {
 		Peer: d.kernel.peer, Identity: identity, Departure: uds.Departure, Limiter: h.limiter, Memory: requestMemory{},
 		Concurrent: d.opt.limits().Concurrent, Connection: uds.Connection, Caller: caller,
 		LocalLists: limit.NewTurns(), LeaderLists: limit.NewTurns(), Version: d.opt.Version, Log: d.log, KernelLimits: d.kernel.Limits(),
-		RestartProblem: d.restartProblem,
 	}
 	if d.opt.Audit != nil {
 		h.services.Audit = d.opt.Audit.Record

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
@@ -23,7 +24,7 @@ const (
 	lastCheckTimeout = time.Second
 )
 
-// watchRestart keeps restartProblem up to date until ctx ends. Then it checks the data directory once more, so that a
+// watchRestart reports the faults of files until ctx ends. Then it checks the data directory once more, so that a
 // loss just before the stop also blocks the next start. Raft must still run then: only a member marks its directory.
 func (d *Daemon) watchRestart(ctx context.Context) error {
 	if d.agent == nil {
@@ -62,26 +63,18 @@ func runWithGrace(ctx context.Context, grace time.Duration, work func()) (finish
 	}
 }
 
-func (d *Daemon) setRestartProblem(problem string) {
-	d.restartText.Store(&problem)
-	if problem == "" {
+func (d *Daemon) setRestartProblem(text string) {
+	d.problems.Set(problem.RestartFails, text)
+	if text == "" {
 		d.log.Info("the files are right again: the agent can be restarted")
 	} else {
-		d.log.Error("the agent would not come back from a restart", key.Reason, problem)
+		d.log.Error("the agent would not come back from a restart", key.Reason, text)
 	}
-}
-
-// restartProblem says why the agent would not come back from a restart, or returns "".
-func (d *Daemon) restartProblem() string {
-	if text := d.restartText.Load(); text != nil {
-		return *text
-	}
-	return ""
 }
 
 // followFaults calls changed with a description of the faults that last, and with "" when they have ended. It
 // returns when ctx ends. faults may return nil errors.
-func followFaults(ctx context.Context, faults func() []error, changed func(problem string)) {
+func followFaults(ctx context.Context, faults func() []error, changed func(text string)) {
 	reported, inARow := "", 0
 	for {
 		select {
@@ -89,14 +82,14 @@ func followFaults(ctx context.Context, faults func() []error, changed func(probl
 			return
 		case <-chore.After(deletedCheckInterval):
 		}
-		problem := describeFaults(faults())
+		text := describeFaults(faults())
 		inARow++
-		if problem == "" {
+		if text == "" {
 			inARow = 0
 		}
-		if problem != reported && (problem == "" || inARow >= restartChecksToReport) {
-			reported = problem
-			changed(problem)
+		if text != reported && (text == "" || inARow >= restartChecksToReport) {
+			reported = text
+			changed(text)
 		}
 	}
 }

@@ -98,7 +98,7 @@ func (d *Daemon) openTenant() error {
 	cfg := tenant.Config{
 		Name: d.opt.Name, Join: d.opt.tenantJoin(), Token: d.opt.token, TokenFile: strings.ToValidUTF8(d.opt.TokenFile, "?"),
 		Pins: pins, Store: d.data,
-		Clock: d.kernel.clock, Rand: rand.Reader, Log: d.log, Gone: d.kernel.gone, RestartProblem: d.restartProblem,
+		Clock: d.kernel.clock, Rand: rand.Reader, Log: d.log, Gone: d.kernel.gone, Problems: &d.problems,
 		Admit: host.limiter.Admit, Limits: host.limiter.Limits(), Policy: host.policy, Audit: host.services.Audit, Caller: host.services.Caller,
 		TracerProvider: d.opt.Telemetry.TracerProvider(), Metrics: d.opt.Telemetry.Instruments(),
 	}

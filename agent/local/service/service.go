@@ -19,6 +19,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/lines"
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/agent/local/policy"
+	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/agent/local/translate"
 	"github.com/raftlock/raftlock/agent/local/watch"
@@ -57,9 +58,8 @@ type Local interface {
 	// still looks for its cluster.
 	Name() string
 	ClusterID() string
-	// Doing describes what the agent is waiting for, or its current problem. It is empty if all is
-	// well.
-	Doing() string
+	// Problems returns what the agent is waiting for, and what is wrong with it. It asks no other agent.
+	Problems() problem.List
 	// Reach reports whether a leader is reachable.
 	Reach() api.Reason
 	// OwnStatus returns the part of the status that the agent knows without asking another.
@@ -137,8 +137,6 @@ type Config struct {
 	Seen func() []Seen
 	// Security describes this agent's keys and certificate. If it is nil, Status omits them.
 	Security func() Security
-	// RestartProblem says why the agent would not come back from a restart, or returns "". It may be nil.
-	RestartProblem func() string
 	// Version is the software's version, for people to read.
 	Version string
 	// KernelLimits says what does not work with this host's kernel, for people to read.

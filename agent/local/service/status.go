@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/internal/briefstatus"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -33,7 +32,7 @@ type Seen struct {
 // health probes use it. It is never refused because of a limit.
 func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResponse, error) {
 	out := s.a.OwnStatus()
-	out.Version, out.Doing, out.KernelLimits = s.cfg.Version, s.a.Doing(), s.cfg.KernelLimits
+	out.Version, out.KernelLimits = s.cfg.Version, s.cfg.KernelLimits
 	sessions, holds, waits := s.a.Sessions().Count()
 	out.Sessions, out.Holds, out.Waits = uint64(sessions), uint64(holds), uint64(waits)
 	out.Backlog = uint64(s.a.Sessions().Backlog() + s.a.Plain().Backlog())
@@ -41,11 +40,15 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 		asking, cancel := context.WithTimeout(ctx, quorumTimeout)
 		defer cancel()
 		s.tenant.Describe(asking, out)
-		s.addRestartProblem(out)
+		if briefstatus.Asked(ctx) {
+			out.Warnings = nil
+		}
 		return out, nil
 	}
 
+	problems := s.a.Problems()
 	if briefstatus.Asked(ctx) {
+		out.Doing = problems.Doing()
 		return s.briefStatus(ctx, out)
 	}
 
@@ -54,8 +57,7 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 		return nil, s.refusal(err, reads)
 	}
 	out.LeaderId, out.Term, out.HasQuorum = c.leaderID, c.term, c.hasQuorum
-	out.Totals = c.totals
-	out.Doing = cmp.Or(out.Doing, c.obstacle)
+	out.Totals, out.Doing = c.totals, c.obstacle
 	out.QuorumSize = quorum(c.members.GetServers())
 	out.Outlook, out.Warnings, out.VotersWanted = c.members.GetOutlook(), c.members.GetWarnings(), c.members.GetVoters()
 	out.ClusterVersion, out.ClusterVersionPossible = c.members.GetVersion(), c.members.GetVersionPossible()
@@ -78,24 +80,8 @@ func (s *API) Status(ctx context.Context, _ *api.StatusRequest) (*api.StatusResp
 			out.LeaderName = n.Name
 		}
 	}
-	s.addRestartProblem(out)
+	problems.AddTo(out)
 	return out, nil
-}
-
-// addRestartProblem completes a status with the reason why a restart would fail. Doing outranks most other
-// conditions, so it gets the reason only if that hides nothing that stops locks now or fails a readiness check.
-// A brief status, which is for health checks, never has it.
-func (s *API) addRestartProblem(to *api.StatusResponse) {
-	if s.cfg.RestartProblem == nil {
-		return
-	}
-	switch problem, v := s.cfg.RestartProblem(), health.Of(to); {
-	case problem == "":
-	case to.Doing == "" && v.Grants() && v.Ready():
-		to.Doing = problem
-	default:
-		to.Warnings = slices.Concat(to.Warnings, []string{problem}) // concurrent callers share the old slice
-	}
 }
 
 // briefStatus completes an agent's own status with what decides whether it serves. Without a leader it

@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local"
 	"github.com/raftlock/raftlock/agent/local/audit"
+	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/agent/local/route"
 	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -46,7 +47,7 @@ type Config struct {
 	Log   *slog.Logger
 
 	Gone           func(*command.Process) bool
-	RestartProblem func() string
+	Problems       *problem.Board
 	Admit          func(identity string) (later time.Duration, ok bool)
 	Policy         session.Policy
 	Limits         string

@@ -1,21 +1,28 @@
 package tenant
 
 import (
-	"cmp"
 	"context"
 
+	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/agent/local/route"
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry"
 )
 
-// Doing says what keeps this sidecar from working, if Reach does not.
-func (s *Sidecar) Doing() string {
-	if trouble := s.router.Trouble(); trouble != "" || s.ClusterID() != "" {
-		return trouble
+// Problems returns the problems that this sidecar knows of without asking the leader.
+func (s *Sidecar) Problems() problem.List { return s.problems(nil) }
+
+// problems is Problems, with those that the leader's answer shows. use may be nil.
+func (s *Sidecar) problems(use *linkpb.TenantUse) problem.List {
+	list := s.cfg.Problems.List()
+	list[problem.TenantLink], list[problem.TenantToken] = s.router.Trouble(), s.unknownToken(use)
+	if s.ClusterID() == "" {
+		list[problem.NoCluster] = "looking for the leader"
 	}
-	return "looking for the leader"
+	s.addObstacles(&list, use)
+	return list
 }
 
 // OwnStatus returns the part of the status that needs no request.
@@ -39,7 +46,7 @@ func (s *Sidecar) Describe(ctx context.Context, to *api.StatusResponse) {
 	to.Nodes = []*api.Node{{Name: me.Agent, Role: api.Node_ROLE_TENANT, Alive: true, Version: to.Version}}
 	to.HasQuorum = to.HasQuorum && leader != (route.Leader{})
 	use := s.use(ctx, false)
-	to.Doing = cmp.Or(to.Doing, s.obstacle(use), s.unknownToken(use))
+	s.problems(use).AddTo(to)
 	if me.Tenant != "" {
 		to.OwnTenant = &api.OwnTenant{
 			Name: me.Tenant, Prefix: string(me.prefix), Prefixes: me.Prefixes, TokenExpiresUnixSeconds: me.Expires,
@@ -53,14 +60,11 @@ func (s *Sidecar) Describe(ctx context.Context, to *api.StatusResponse) {
 func (s *Sidecar) observed() telemetry.State {
 	c := s.Census()
 	use := s.use(context.Background(), true) // it has a timeout
-	obstacle := cmp.Or(s.obstacle(use), s.unknownToken(use))
-	if obstacle == "" && s.cfg.RestartProblem != nil {
-		obstacle = s.cfg.RestartProblem()
-	}
+	_, _, other := s.problems(use).Report(false)
 	state := telemetry.State{
 		Active: c.Holds, Waiters: c.Waits, Sessions: c.Sessions, Role: telemetry.Tenant, ClusterID: s.ClusterID(), Holds: s.holdAges,
 		Backlog: s.Backlog(),
-		Serving: health.Of(s.OwnStatus()).Grants(), Problems: map[string]bool{telemetry.ProblemOther: s.Doing() != "" || obstacle != ""},
+		Serving: health.Of(s.OwnStatus()).Grants(), Problems: map[string]bool{telemetry.ProblemOther: other},
 	}
 	if use != nil {
 		state.OwnTenant = &telemetry.TenantUse{

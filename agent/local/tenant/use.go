@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/local/problem"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -26,23 +27,21 @@ func (s *Sidecar) use(ctx context.Context, scrape bool) *linkpb.TenantUse {
 	return r.GetTenant()
 }
 
-// obstacle says why applications get no new locks although the leader accepts this sidecar, or returns "".
-// use may be nil.
-func (s *Sidecar) obstacle(use *linkpb.TenantUse) string {
+// addObstacles adds why applications get no new locks although the leader accepts this sidecar. use may be nil.
+func (s *Sidecar) addObstacles(to *problem.List, use *linkpb.TenantUse) {
 	me := s.identity.Load()
 	prefix := string(me.prefix)
 	overlaps := func(allowed string) bool {
 		return strings.HasPrefix(prefix, allowed) || strings.HasPrefix(allowed, prefix)
 	}
-	switch {
-	case me.Tenant != "" && !slices.ContainsFunc(me.Prefixes, overlaps):
+	if me.Tenant != "" && !slices.ContainsFunc(me.Prefixes, overlaps) {
 		advice := "stop all the tenant's sidecars and their programs, and start them again"
 		if s.cfg.Prefix != nil {
 			advice = "correct --prefix"
 		}
-		return fmt.Sprintf("tenant %s may not use this sidecar's prefix %q; ask the cluster's operator for it, or %s", me.Tenant, prefix, advice)
-	case use != nil && use.MemoryBytes >= use.MemoryBytesMax:
-		return fmt.Sprintf("tenant %s has used up its quota \"memory\"; release locks, or ask the cluster's operator for a higher quota", me.Tenant)
+		to[problem.TenantPrefix] = fmt.Sprintf("tenant %s may not use this sidecar's prefix %q; ask the cluster's operator for it, or %s", me.Tenant, prefix, advice)
 	}
-	return ""
+	if use != nil && use.MemoryBytes >= use.MemoryBytesMax {
+		to[problem.TenantMemory] = fmt.Sprintf("tenant %s has used up its quota \"memory\"; release locks, or ask the cluster's operator for a higher quota", me.Tenant)
+	}
 }

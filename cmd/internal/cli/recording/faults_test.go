@@ -7,9 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/raftlock/raftlock/agent"
-	"github.com/raftlock/raftlock/agent/local/service"
+	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/agent/local/tenant"
-	"github.com/raftlock/raftlock/sim"
 )
 
 // fault is a problem that the daemon finds on a real host. Its own tests check when it does.
@@ -23,32 +22,31 @@ const (
 )
 
 // findings tells an agent of faults, as the daemon does.
-type findings struct{ faults atomic.Pointer[[]fault] }
-
-func (f *findings) textOf(one fault) func() string {
-	return func() string {
-		if faults := f.faults.Load(); faults != nil && slices.Contains(*faults, one) {
-			return string(one)
-		}
-		return ""
-	}
+type findings struct {
+	board   problem.Board
+	expired atomic.Bool
 }
 
 func (f *findings) connectAgent(cfg *agent.Config) {
-	cfg.RestartProblem, cfg.CertificateProblem = f.textOf(restartFails), f.textOf(certificateExpired)
-	cfg.Addressing.Lost = f.textOf(addressLost)
+	cfg.Problems = &f.board
+	cfg.CertificateProblem = func() string { return certificateExpired.textIf(f.expired.Load()) }
 }
 
-func (f *findings) connectSidecar(cfg *tenant.Config) { cfg.RestartProblem = f.textOf(restartFails) }
+func (f *findings) connectSidecar(cfg *tenant.Config) { cfg.Problems = &f.board }
 
-func (f *findings) connectService(cfg *service.Config) { cfg.RestartProblem = f.textOf(restartFails) }
-
-// set replaces the faults of a member's host.
-func (f *findings) set(m *sim.Member, faults []fault) {
-	f.faults.Store(&faults)
-	if a := m.Agent(); slices.Contains(faults, dataDeleted) {
-		a.ReportProblem(string(dataDeleted))
-	} else if a != nil {
-		a.ClearProblem()
+// set replaces the faults of the host.
+func (f *findings) set(faults []fault) {
+	f.expired.Store(slices.Contains(faults, certificateExpired))
+	for code, one := range map[problem.Code]fault{
+		problem.DataDirectory: dataDeleted, problem.AddressLost: addressLost, problem.RestartFails: restartFails,
+	} {
+		f.board.Set(code, one.textIf(slices.Contains(faults, one)))
 	}
+}
+
+func (f fault) textIf(present bool) string {
+	if present {
+		return string(f)
+	}
+	return ""
 }

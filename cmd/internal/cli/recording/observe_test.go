@@ -40,7 +40,7 @@ var gauges = regexp.MustCompile(`(?m)^raftlock_(problem|serving)\b.*$`)
 // observe gives a member's host the faults, and asks its agent.
 func (w *world) observe(m *sim.Member, faults []fault) observation {
 	h := w.host(m.Host.Name)
-	h.set(m, faults)
+	h.set(faults)
 	sent, _ := metadata.FromOutgoingContext(briefstatus.Ask(context.Background()))
 	full, err := w.service(m).Status(context.Background(), &api.StatusRequest{})
 	must(w.t, err)

@@ -118,7 +118,6 @@ func (w *world) service(m *sim.Member) *service.API {
 		Version: version, Clock: m.Host.Clock(), Wall: time.Now, Rand: rand.Reader, Log: discard,
 		Identity: func(context.Context) (string, bool) { return "uid:1000", true },
 	}
-	h.connectService(&cfg)
 	if m.Sidecar() != nil {
 		return service.NewTenant(m.Sidecar(), cfg)
 	}
