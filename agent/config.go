@@ -117,9 +117,10 @@ type Config struct {
 	Addressing    Addressing
 	// Problems has those that the daemon finds on the host. It may be nil.
 	Problems *problem.Board
-	// CertificateProblem says why the dates of the agent's certificate keep it from connecting to other agents, or
-	// returns "". It may be nil, and must be quick.
-	CertificateProblem func() string
+	// CertificateProblem says why the dates of the agent's certificate keep it from connecting to other agents.
+	// ExpiringCA names a CA of that certificate which must be renewed. Each may be nil, must be quick, and returns "" if
+	// nothing is wrong.
+	CertificateProblem, ExpiringCA func() string
 
 	// TracerProvider creates the spans of requests and commits. If it is nil, this agent creates no
 	// spans, but still propagates trace contexts.

@@ -67,6 +67,9 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	if problem := a.gossipProblem(); problem != "" && !slices.Contains(causes, problem) {
 		causes = append(causes, problem)
 	}
+	if ca := textOf(a.cfg.ExpiringCA); ca != "" {
+		causes = append(causes, strings.ToValidUTF8(ca, "?"))
+	}
 	members.Outlook = append(causes, members.Outlook...)
 	if advice := a.cfg.Bootstrap.ExpectWarning(int(members.Voters)); advice != "" {
 		members.Warnings = append(members.Warnings, advice)

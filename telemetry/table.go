@@ -225,7 +225,7 @@ var table = []Metric{
 	{rpcSeconds, Histogram, "s", []Label{{Name: "rpc"}, {Name: "code"}},
 		"Duration of those calls. A session's stream lasts as long as the session uses it."},
 	{certificateExpires, Gauge, "s", nil,
-		"When the certificate of this agent expires (--tls-cert), as a Unix time. Absent if it has none."},
+		"When the certificate of this agent (--tls-cert) or a CA that it needs expires, as a Unix time. Absent if it has none."},
 	{tenantSidecars, Gauge, "", []Label{{Name: "tenant"}},
 		"At the leader: the connected sidecars of each tenant."},
 	{tenantSidecarsMax, Gauge, "", []Label{{Name: "tenant"}},

@@ -27,6 +27,8 @@ type credential struct {
 	check func(chain []*x509.Certificate, at time.Time) error
 	// chain is own in parsed form, and roots has the accepted CAs. Both are nil for a key.
 	chain, roots []*x509.Certificate
+	// ends is the result of lastValid.
+	ends []*x509.Certificate
 }
 
 const (
@@ -82,13 +84,15 @@ func certificateCredential(files []string, cfg Config) (*credential, error) {
 		}
 		return nil
 	}
+	parsedRoots := certificatesIn(files[2])
 	verify := func(chain []*x509.Certificate, at time.Time) error {
 		if !at.IsZero() {
 			return verifyAt(chain, at)
 		}
 		err := verifyAt(chain, chain[0].NotBefore)
-		if err != nil && verifyAt(chain, chain[0].NotAfter) == nil {
-			return nil // the CA certificate was renewed after this one was issued
+		validAt := func(at time.Time) bool { return verifyAt(chain, at) == nil }
+		if err != nil && slices.ContainsFunc(timesAfterRenewals(chain, parsedRoots), validAt) {
+			return nil
 		}
 		return err
 	}
@@ -104,8 +108,7 @@ func certificateCredential(files []string, cfg Config) (*credential, error) {
 		return nil, fmt.Errorf("--tls-cert: other agents would refuse this certificate: %s, checked against %s: %w",
 			cfg.Cert, cfg.CA, err)
 	}
-	parsedRoots := certificatesIn(files[2])
-	return &credential{
+	c := &credential{
 		protocol: certificateProtocol,
 		own:      &own,
 		chain:    chain,
@@ -120,7 +123,20 @@ func certificateCredential(files []string, cfg Config) (*credential, error) {
 			}
 			return foreignError("the peer's certificate is refused: " + err.Error())
 		},
-	}, nil
+	}
+	c.ends = c.lastValid()
+	return c, nil
+}
+
+// timesAfterRenewals returns times at which a chain may be valid if one of its CAs was renewed after its first
+// certificate was issued. They are few, because a stranger can send a long chain.
+func timesAfterRenewals(chain, roots []*x509.Certificate) []time.Time {
+	newest := slices.MaxFunc(chain, func(a, b *x509.Certificate) int { return a.NotBefore.Compare(b.NotBefore) })
+	times := []time.Time{time.Now(), chain[0].NotAfter, newest.NotBefore}
+	for _, root := range issuers(chain, roots) {
+		times = append(times, root.NotBefore)
+	}
+	return times
 }
 
 // keyPair parses the contents of a certificate's file and of its key's file.

@@ -9,7 +9,6 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/raftlock/raftlock/internal/filewatch"
 	"github.com/raftlock/raftlock/internal/throttle"
@@ -181,29 +180,6 @@ func (g *Guard) loadCertificate(contents []string, err error) error {
 	g.log.Info("read the certificate", "valid_from", certificate.own.Leaf.NotBefore, "valid_until", certificate.own.Leaf.NotAfter)
 	g.closeUnaccepted()
 	return nil
-}
-
-// Expires returns when this agent's certificate expires. It is zero if the agent has none.
-func (g *Guard) Expires() time.Time {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.certificate == nil {
-		return time.Time{}
-	}
-	return g.certificate.own.Leaf.NotAfter
-}
-
-// ExpiresSoon reports whether this agent's certificate should have been renewed by now: less
-// than a quarter of its lifetime is left, and less than seven days. (Programs that renew
-// certificates often begin when a third is left.)
-func (g *Guard) ExpiresSoon() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.certificate == nil {
-		return false
-	}
-	leaf := g.certificate.own.Leaf
-	return time.Until(leaf.NotAfter) < min(leaf.NotAfter.Sub(leaf.NotBefore)/4, 7*24*time.Hour)
 }
 
 // credentials returns the accepted credentials in order of preference: the certificate, then the

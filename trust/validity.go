@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -24,20 +25,23 @@ func (validityError) OutsideValidity() {}
 // CheckValidity returns an error if other agents would now refuse this agent's certificate, because it or one of
 // its CAs has expired or is not valid yet. The error names the file and the cure.
 func (g *Guard) CheckValidity() error {
-	g.mu.Lock()
-	own := g.certificate
-	g.mu.Unlock()
-	now := time.Now()
+	own, now := g.currentCertificate(), time.Now()
 	invalid := own.invalidAt(now)
-	switch {
-	case invalid == nil:
+	if invalid == nil {
 		return nil
-	case invalid == own.chain[0]:
-		return fmt.Errorf("--tls-cert %s: the certificate %s", g.config.Cert, validityProblem(invalid, now))
-	case slices.Contains(own.chain, invalid):
-		return fmt.Errorf("--tls-cert %s: the CA %q in it %s", g.config.Cert, invalid.Subject, validityProblem(invalid, now))
 	}
-	return fmt.Errorf("--tls-ca %s: the CA %q %s", g.config.CA, invalid.Subject, validityProblem(invalid, now))
+	return errors.New(g.nameOf(own, invalid) + " " + validityProblem(invalid, now))
+}
+
+// nameOf names a certificate of own's chain or one of its roots, with the file.
+func (g *Guard) nameOf(own *credential, c *x509.Certificate) string {
+	switch {
+	case c == own.chain[0]:
+		return fmt.Sprintf("--tls-cert %s: the certificate", g.config.Cert)
+	case slices.Contains(own.chain, c):
+		return fmt.Sprintf("--tls-cert %s: the CA %q in it", g.config.Cert, c.Subject)
+	}
+	return fmt.Sprintf("--tls-ca %s: the CA %q", g.config.CA, c.Subject)
 }
 
 // invalidAt returns the certificate for whose dates a handshake would refuse this agent, or nil. c may be nil.
@@ -51,6 +55,9 @@ func (c *credential) invalidAt(at time.Time) *x509.Certificate {
 	if invalid == nil || c.check(c.chain, at) == nil {
 		return nil
 	}
+	if first := c.firstToExpire(at); at.After(first.NotAfter) {
+		return first
+	}
 	return invalid
 }
 
@@ -58,25 +65,31 @@ func (c *credential) invalidAt(at time.Time) *x509.Certificate {
 // issued it. It returns nil if all are valid.
 func firstInvalid(chain, roots []*x509.Certificate, at time.Time) *x509.Certificate {
 	invalid := func(c *x509.Certificate) bool { return at.Before(c.NotBefore) || at.After(c.NotAfter) }
-	if i := slices.IndexFunc(chain, invalid); i >= 0 {
-		return chain[i]
-	}
-	for _, root := range roots {
-		issued := func(c *x509.Certificate) bool { return bytes.Equal(c.RawIssuer, root.RawSubject) }
-		if invalid(root) && slices.ContainsFunc(chain, issued) {
-			return root
-		}
+	all := slices.Concat(chain, issuers(chain, roots))
+	if i := slices.IndexFunc(all, invalid); i >= 0 {
+		return all[i]
 	}
 	return nil
 }
 
+// issuers returns the roots that may have issued a certificate of the chain.
+func issuers(chain, roots []*x509.Certificate) (found []*x509.Certificate) {
+	for _, root := range roots {
+		if slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return bytes.Equal(c.RawIssuer, root.RawSubject) }) {
+			found = append(found, root)
+		}
+	}
+	return found
+}
+
+const dateLayout = time.DateTime + " MST"
+
 // validityProblem completes a sentence about a certificate that is not valid at a time.
 func validityProblem(c *x509.Certificate, at time.Time) string {
-	const layout = time.DateTime + " MST"
 	if at.Before(c.NotBefore) {
-		return "is not valid before " + c.NotBefore.UTC().Format(layout) + ": check the clocks, or replace it"
+		return "is not valid before " + c.NotBefore.UTC().Format(dateLayout) + ": check the clocks, or replace it"
 	}
-	return "expired at " + c.NotAfter.UTC().Format(layout) + ": renew it"
+	return "expired at " + c.NotAfter.UTC().Format(dateLayout) + ": renew it"
 }
 
 // validityErrorOf returns the error of a handshake that failed for the dates of invalid. That is leaf or one of

@@ -11,7 +11,6 @@ import (
 
 // CheckValidity must agree with what a handshake does. The CAs of these tests last for 365 days.
 func TestCheckValidityPredictsHandshakes(t *testing.T) {
-	const day = 24 * time.Hour
 	for _, c := range []struct {
 		name           string
 		lifetime, wait time.Duration

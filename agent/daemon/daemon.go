@@ -222,7 +222,7 @@ func (d *Daemon) openAgent() error {
 		TracerProvider: d.opt.Telemetry.TracerProvider(), Metrics: d.opt.Telemetry.Instruments(),
 	}
 	cfg.Joins, cfg.PreferLeader = len(d.opt.Join) > 0, d.opt.PreferLeader
-	cfg.Problems, cfg.CertificateProblem = &d.problems, d.certificateProblem
+	cfg.Problems, cfg.CertificateProblem, cfg.ExpiringCA = &d.problems, d.certificateProblem, d.trust.ExpiringCA
 	cfg.Zone, cfg.Machine = d.opt.Zone, d.opt.Machine
 	if d.opt.ReplaceAfter != never {
 		cfg.ReplaceAfter, cfg.ReplaceSooner = time.Duration(d.opt.ReplaceAfter), !d.opt.ReplaceAfterGiven

@@ -15,6 +15,7 @@ import (
 	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/internal/mtu"
 	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/telemetry/key"
 	"github.com/raftlock/raftlock/trust"
 )
 
@@ -57,22 +58,29 @@ func (d *Daemon) openTrust() (err error) {
 
 // watchKeys follows changes of the key file and the certificates until ctx ends.
 func (d *Daemon) watchKeys(ctx context.Context) error {
-	stop, err := d.opt.Telemetry.Instruments().ObserveCertificate(d.trust.Expires)
+	stop, err := d.opt.Telemetry.Instruments().ObserveCertificate(d.trust.ChainExpires)
 	if err != nil {
 		return err
 	}
 	defer stop()
 	var warning sync.WaitGroup
 	defer warning.Wait()
-	warning.Go(func() { watchExpiry(ctx, d.trust.ExpiresSoon, d.warnOfExpiry) })
+	warning.Go(func() {
+		watchExpiry(ctx, d.trust.ExpiresSoon, func() { d.warnOfExpiry(d.trust.Expires(), "path", d.opt.TLSCert) })
+	})
+	warning.Go(func() {
+		soon := func() bool { return d.trust.ExpiringCA() != "" }
+		watchExpiry(ctx, soon, func() { d.warnOfExpiry(d.trust.ChainExpires(), key.Reason, d.trust.ExpiringCA()) })
+	})
 	return d.trust.Run(ctx)
 }
 
-func (d *Daemon) warnOfExpiry() {
-	if end := d.trust.Expires(); time.Now().After(end) {
-		d.log.Warn("the certificate has expired", "expired", end)
+// warnOfExpiry logs the end of a certificate, with an attribute that names it.
+func (d *Daemon) warnOfExpiry(end time.Time, attribute, name string) {
+	if time.Now().After(end) {
+		d.log.Warn("the certificate has expired", "expired", end, attribute, name)
 	} else {
-		d.log.Warn("the certificate expires soon", "expires", end)
+		d.log.Warn("the certificate expires soon", "expires", end, attribute, name)
 	}
 }
 
