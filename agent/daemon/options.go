@@ -166,6 +166,10 @@ type Options struct {
 	// Audit records the lock events of this host's applications. If it is nil, nothing is recorded.
 	// The caller closes it after Run.
 	Audit *audit.Log
+	// AuditPath is the file of Audit. The agent checks that the next start could open it.
+	AuditPath string
+	// UnitDirectories are those that systemd creates for the agent's user before each start.
+	UnitDirectories []string
 	// Version is the software version, for display.
 	Version string
 	Log     *slog.Logger

@@ -27,13 +27,15 @@ const (
 // watchRestart reports the faults of files until ctx ends. Then it checks the data directory once more, so that a
 // loss just before the stop also blocks the next start. Raft must still run then: only a member marks its directory.
 func (d *Daemon) watchRestart(ctx context.Context) error {
+	owners := newOwnerWatch(d)
+	faults := func() []error { return append(d.reloadFaults(), owners.faults()...) }
 	if d.agent == nil {
-		followFaults(ctx, d.reloadFaults, d.setRestartProblem)
+		runWithGrace(ctx, lastCheckTimeout, func() { followFaults(ctx, faults, d.setRestartProblem) })
 		return nil
 	}
 	data := newDataWatch(d)
 	finished := runWithGrace(ctx, lastCheckTimeout, func() {
-		followFaults(ctx, func() []error { return append(d.reloadFaults(), data.checkAndMark()) }, d.setRestartProblem)
+		followFaults(ctx, func() []error { return append(faults(), data.checkAndMark()) }, d.setRestartProblem)
 		_ = data.checkAndMark() // the next start reports the fault
 	})
 	if !finished {

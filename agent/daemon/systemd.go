@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -39,6 +40,7 @@ func (o *Options) FromSystemd() error {
 	if err := checkListenFDs(); err != nil {
 		return fmt.Errorf("%w: %w", ErrActivation, err)
 	}
+	o.UnitDirectories = append(filepath.SplitList(os.Getenv("STATE_DIRECTORY")), filepath.SplitList(os.Getenv("LOGS_DIRECTORY"))...)
 	files := activation.Files(true) // also sets close-on-exec
 	err := o.activate(files)
 	for _, f := range files {

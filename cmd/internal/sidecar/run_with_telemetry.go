@@ -28,6 +28,7 @@ func runWithTelemetry(ctx context.Context, opt daemon.Options, auditLog string) 
 	}
 	tel, err := telemetry.Setup(ctx, telemetry.Config{Instance: opt.Name, Version: opt.Version, Log: opt.Log, Patterns: opt.MetricsPatterns()})
 	if err != nil {
+		opt.AuditPath = auditLog
 		return err
 	}
 	defer func() {

@@ -1,0 +1,93 @@
+package daemon
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/consensus/hraft"
+)
+
+// ownerWatch notices when another user gets a directory or file that a start must own or write to, as after a restore
+// or a rotation by root. Only one goroutine uses it.
+type ownerWatch struct {
+	*Daemon
+	// tolerated has the other users whose directories this process may change all the same, by path.
+	tolerated map[string]uint32
+}
+
+func newOwnerWatch(d *Daemon) *ownerWatch { return &ownerWatch{d, make(map[string]uint32)} }
+
+// faults returns the errors that a start would meet. Some may be nil.
+func (w *ownerWatch) faults() []error { return []error{w.checkDataDir(), w.checkAuditLog()} }
+
+func (w *ownerWatch) checkDataDir() error {
+	if w.systemdRepairs(w.data.path) {
+		return nil
+	}
+	fault := w.checkChmod(w.data.path)
+	if w.agent == nil { // dataWatch checks the files of other agents
+		return cmp.Or(fault, hraft.CheckAccess(w.data.file(lockFile), unix.R_OK|unix.W_OK))
+	}
+	if _, err := os.Stat(w.data.file(memberFile)); err != nil {
+		return fault // a start does not open Raft's stores
+	}
+	return cmp.Or(fault, w.checkChmod(w.data.raft()), w.checkChmod(filepath.Join(w.data.raft(), "snapshots")))
+}
+
+// checkChmod returns an error if a start could not close a directory to other users. Whether that works with another
+// user's directory depends on capabilities and on the file system, so it sets the mode that the directory has already.
+func (w *ownerWatch) checkChmod(dir string) error {
+	info, err := os.Stat(dir)
+	if err != nil {
+		return nil // dataWatch reports what is gone
+	}
+	owner := ownerOf(info)
+	if uid, tried := w.tolerated[dir]; int(owner) == os.Geteuid() || tried && uid == owner {
+		return nil
+	}
+	if errors.Is(os.Chmod(dir, info.Mode()), fs.ErrPermission) {
+		return fmt.Errorf("%s belongs to user id %d: give it to the agent's user (user id %d)", dir, owner, os.Geteuid())
+	}
+	w.tolerated[dir] = owner // so that an idle agent does not write at each check
+	return nil
+}
+
+// checkAuditLog returns an error if a start could neither open the audit log nor create it.
+func (w *ownerWatch) checkAuditLog() error {
+	path := w.opt.AuditPath
+	if path == "" || w.systemdRepairs(path) {
+		return nil
+	}
+	var fault error
+	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+		fault = hraft.CheckAccess(path, unix.R_OK|unix.W_OK)
+	} else if _, fault = os.Stat(filepath.Dir(path)); fault == nil {
+		fault = hraft.CheckAccess(filepath.Dir(path), unix.W_OK|unix.X_OK)
+	}
+	if fault != nil {
+		return fmt.Errorf("--audit-log: %w", fault)
+	}
+	return nil
+}
+
+// systemdRepairs reports whether systemd will give path to the agent's user before the next start. It does that for all
+// of a unit's own directory, but only if that directory itself is missing or has another owner.
+func (w *ownerWatch) systemdRepairs(path string) bool {
+	return slices.ContainsFunc(w.opt.UnitDirectories, func(dir string) bool {
+		if below, err := filepath.Rel(dir, path); err != nil || !filepath.IsLocal(below) {
+			return false
+		}
+		info, err := os.Stat(dir)
+		return err != nil || int(ownerOf(info)) != os.Geteuid()
+	})
+}
+
+func ownerOf(info fs.FileInfo) uint32 { return info.Sys().(*syscall.Stat_t).Uid }
