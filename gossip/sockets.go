@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"syscall"
 	"time"
 
 	metrics "github.com/hashicorp/go-metrics/compat"
@@ -46,7 +47,19 @@ func listen(bind netip.Addr, port int) (s sockets, err error) {
 			break
 		}
 	}
-	return s, fmt.Errorf("%w on %s port %d (UDP and TCP): %v: the address must belong to this host and the port must be free: change --bind or --gossip-port", ErrListen, bind, port, err)
+	return s, fmt.Errorf("%w on %s port %d (--gossip-port, UDP and TCP): %w%s", ErrListen, bind, port, err, listenAdvice(err))
+}
+
+// listenAdvice returns the cure to append to an error of listenOnce, or "". Other agents expect the same port on every
+// host, so another port is no cure.
+func listenAdvice(err error) string {
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
+		return ": free the port; ss -tulnp shows which program has it"
+	case errors.Is(err, syscall.EADDRNOTAVAIL):
+		return ": set --bind to an address of this host"
+	}
+	return ""
 }
 
 func listenOnce(bind netip.Addr, port int) (s sockets, err error) {

@@ -178,7 +178,7 @@ func (d *Daemon) openPeer() error {
 		return fmt.Errorf("%w\n%s", err, notOwnAddress(d.opt.Bind))
 	}
 	if err != nil {
-		return fmt.Errorf("listen for peers at %s (change --bind or --peer-port, or stop the program that uses it): %w", at, err)
+		return fmt.Errorf("listen for peers at %s (stop the program that uses it, or change --bind or --peer-port): %w", at, err)
 	}
 	d.peer = l
 	d.undo = append(d.undo, func() { _ = l.Close() })
@@ -378,8 +378,9 @@ type part struct {
 // Run runs the agent until ctx ends, and then returns nil. If a part of the agent fails,
 // Run stops the rest and returns the error. It is called once, and closes everything that Open opened.
 func (d *Daemon) Run(ctx context.Context) error {
-	ctx, failed := context.WithCancel(ctx)
-	defer failed()
+	asked := ctx
+	ctx, failed := context.WithCancelCause(ctx)
+	defer failed(nil)
 	// Each part has its own context, so that cancelling ctx does not stop all parts at once. The
 	// shutdown below cancels them in order.
 	begin := func(name string, run func(context.Context) error) *part {
@@ -392,7 +393,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 			} else if err != nil {
 				d.log.Warn("component did not stop cleanly", "part", name, "error", err)
 			}
-			failed()
+			failed(p.err)
 		}()
 		return p
 	}
@@ -436,7 +437,11 @@ func (d *Daemon) Run(ctx context.Context) error {
 	d.notify("READY=1")
 
 	<-ctx.Done()
-	d.log.Info("stopping")
+	if asked.Err() != nil {
+		d.log.Info("stopping")
+	} else {
+		d.logFailure(context.Cause(ctx))
+	}
 	d.notify("STOPPING=1")
 	end(monitors)
 	if d.agent != nil {
@@ -467,6 +472,15 @@ func (d *Daemon) Run(ctx context.Context) error {
 	errs = append(errs, d.data.close())
 	d.log.Info("stopped")
 	return errors.Join(errs...)
+}
+
+// logFailure logs the error with which a part has ended the agent.
+func (d *Daemon) logFailure(err error) {
+	if errors.Is(err, ErrStartAgain) || errors.Is(err, ErrNewAddress) { // the next start is the cure
+		d.log.Info("stopping", key.Reason, err)
+	} else {
+		d.log.Error("stopping", key.Error, err)
+	}
 }
 
 func end(parts []*part) {

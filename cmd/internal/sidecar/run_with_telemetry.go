@@ -17,18 +17,24 @@ func runWithTelemetry(ctx context.Context, opt daemon.Options, auditLog string) 
 	if agentOutputs != nil {
 		opt.Log = agentOutputs.log(opt.Log)
 	}
+	opened := false
+	defer func() {
+		if err != nil && !opened && !opt.Dev { // Run logs its own error, and --dev has a person to read the message
+			opt.Log.Error("stopping", "error", err)
+		}
+	}()
 	if auditLog != "" {
 		if opt.Audit, err = audit.Open(auditLog, opt.Log); err != nil {
 			return fmt.Errorf("%w (--audit-log)", err)
 		}
 		defer opt.Audit.Close()
+		opt.AuditPath = auditLog
 	}
 	if agentOutputs != nil {
 		go agentOutputs.reopenOnHangup(opt.Log, opt.Audit)
 	}
 	tel, err := telemetry.Setup(ctx, telemetry.Config{Instance: opt.Name, Version: opt.Version, Log: opt.Log, Patterns: opt.MetricsPatterns()})
 	if err != nil {
-		opt.AuditPath = auditLog
 		return err
 	}
 	defer func() {
@@ -49,5 +55,6 @@ func runWithTelemetry(ctx context.Context, opt daemon.Options, auditLog string) 
 	if err != nil {
 		return alreadyRunning(err, opt)
 	}
+	opened = true
 	return d.Run(ctx)
 }
