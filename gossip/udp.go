@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -44,7 +45,12 @@ type udpFilter struct {
 
 func (f udpFilter) Write(line []byte) (int, error) {
 	if match := udpFailure.FindSubmatch(line); match != nil && f.pool.udp.failed(string(match[1])) {
-		f.pool.log.Warn("UDP is blocked", slog.String("detail", f.pool.UDPProblem()))
+		message := "gossip cannot use UDP"
+		detail, blocked := f.pool.diagnoseUDP()
+		if blocked {
+			message = "UDP is blocked"
+		}
+		f.pool.log.Warn(message, slog.String("detail", detail))
 	}
 	return f.next.Write(line)
 }
@@ -67,22 +73,51 @@ func (w *udpWatch) failed(agent string) bool {
 	return w.failures == udpFailuresMin
 }
 
-// UDPProblem returns a message that says where UDP is blocked and what to do, or "" if UDP works.
+// UDPProblem returns a message that says where UDP fails and what to do, or "" if UDP works.
 func (p *Pool) UDPProblem() string {
-	port, keys := p.gossipAddress().Port(), p.metadata().keys
+	problem, _ := p.diagnoseUDP()
+	return problem
+}
+
+// diagnoseUDP is UDPProblem. blocked is true if no cause is known but the network.
+func (p *Pool) diagnoseUDP() (problem string, blocked bool) {
+	port, keys, loopback := p.gossipAddress().Port(), p.metadata().keys, p.ownLoopback()
 	w := &p.udp
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.failures < udpFailuresMin || time.Since(w.last) >= udpQuiet {
-		return ""
+		return "", false
+	}
+	if loopback != "" && p.onAnotherHost(w.agents) {
+		return "this agent has the loopback address " + loopback +
+			", which other hosts cannot reach: change --bind or --advertise", false
 	}
 	if names := p.withoutCommonKey(keys, w.agents); len(names) > 0 && !w.unsent {
-		return "gossip cannot decrypt the packets of " + strings.Join(names, ", ") + ", with which this agent has no key in common: give all hosts the same key file"
+		return "gossip cannot decrypt the packets of " + strings.Join(names, ", ") +
+			", with which this agent has no key in common: give all hosts the same key file", false
 	}
 	cause, otherwise := "this host's firewall does not let gossip send UDP", ""
 	if !w.unsent {
 		cause = "gossip reaches " + strings.Join(w.agents, ", ") + " over TCP, but not over UDP"
 		otherwise = "; if the port is open, look for lost packets or a full link"
 	}
-	return fmt.Sprintf("%s: allow UDP port %d between all hosts; until then, agents learn late of hosts that come or go%s", cause, port, otherwise)
+	return fmt.Sprintf("%s: allow UDP port %d between all hosts; until then, agents learn late of hosts that come or go%s", cause, port, otherwise), true
+}
+
+// ownLoopback returns the address on which this agent listens, or that it advertises, if that is a loopback address.
+func (p *Pool) ownLoopback() string {
+	for _, address := range []string{p.cfg.Bind, p.cfg.Advertise} {
+		if ip, err := netip.ParseAddr(address); err == nil && ip.IsLoopback() {
+			return address
+		}
+	}
+	return ""
+}
+
+// onAnotherHost reports whether one of the named agents has an address other than a loopback address.
+func (p *Pool) onAnotherHost(names []string) bool {
+	return slices.ContainsFunc(p.view.Load().members, func(m Member) bool {
+		at, err := netip.ParseAddrPort(m.GossipAddress)
+		return err == nil && !at.Addr().IsLoopback() && slices.Contains(names, m.Name)
+	})
 }
