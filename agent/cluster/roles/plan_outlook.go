@@ -105,7 +105,7 @@ func (s Situation) wanted() string {
 	return fmt.Sprintf("the target is %d voters", s.Voters)
 }
 
-// because says why the server will be replaced or removed.
+// because says why the server will be replaced or removed. A leader counts all times from its election at most.
 func (s Situation) because(v Server) string {
 	switch {
 	case v.Lost:
@@ -115,11 +115,11 @@ func (s Situation) because(v Server) string {
 	case v.Forwarder:
 		return v.Name + " may not vote any more (--role forwarder)"
 	case v.Away > 0 && v.Relayed:
-		return v.Name + " has had no direct path to the leader for " + rough(v.Away)
+		return v.Name + " has had no direct path to the leader for at least " + rough(v.Away)
 	case v.Away > 0:
-		return v.Name + " has been gone for " + rough(v.Away)
+		return v.Name + " has been gone for at least " + rough(v.Away)
 	case v.Role == Standby || v.Awaited >= restart:
-		return v.Name + " has not caught up for " + rough(max(v.Behind, v.Awaited))
+		return v.Name + " has not caught up for at least " + rough(max(v.Behind, v.Awaited))
 	case len(s.with(Voter)) > s.Voters:
 		return s.wanted()
 	}
