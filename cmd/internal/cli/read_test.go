@@ -133,7 +133,8 @@ func TestStatus(t *testing.T) {
 			s.Reach, s.HasQuorum, s.Outlook = raftlockv1.Reason_REASON_NO_QUORUM, false, []string{"no connection to n3: no key in common"}
 			s.Nodes = append(nodes("+--"), &raftlockv1.Node{Name: "web", Alive: true, Role: raftlockv1.Node_ROLE_FORWARDER})
 		}, 1, []string{"no: no quorum, bring voters back (missing: n2, n3)", "2 needed\n",
-			"1 wait\noutlook:  no connection to n3: no key in common\n" + bringBack + "recovery: the missing voters may still run"}, 1},
+			"1 wait\noutlook:  no connection to n3: no key in common\nrepair:   if outlook names an agent of this cluster",
+			strings.TrimPrefix(bringBack, "repair:") + "recovery: the missing voters may still run"}, 1},
 		{"emptied voters have joined the survivors", func(s *raftlockv1.StatusResponse) {
 			s.Reach, s.HasQuorum, s.QuorumSize = raftlockv1.Reason_REASON_NO_QUORUM, false, 0
 			s.Nodes = []*raftlockv1.Node{{Name: "n1", Alive: true}, {Name: "web", Alive: true, Role: raftlockv1.Node_ROLE_FORWARDER}}

@@ -331,9 +331,26 @@ func recovery(v summary) []string {
 	return nil
 }
 
-// repair says where the steps are that bring voters back. It names those for hosts and for Kubernetes,
-// because the voters need not run where this program does.
+// repair says what to do about missing voters. Without a quorum they may all run, so a known cause comes first.
 func repair(s raftlock.Status, v summary) []string {
+	steps := voterRepair(s, v)
+	if s.HasQuorum || len(steps) == 0 {
+		return steps
+	}
+	var first []string
+	if s.Doing != "" {
+		first = append(first, "start with the cause that the first line names: search docs/operate.md for its text")
+	}
+	if failsAuthentication(s) {
+		first = append(first, "if outlook names an agent of this cluster, correct the keys or certificates: "+
+			"see docs/operate.md#keys-and-certificates")
+	}
+	return append(first, steps...)
+}
+
+// voterRepair says where the steps are that bring voters back. It names those for hosts and for Kubernetes,
+// because the voters need not run where this program does.
+func voterRepair(s raftlock.Status, v summary) []string {
 	const orKubernetes = ", or docs/dead-node.md in Kubernetes"
 	switch {
 	case certificateExpired(s) && (len(v.gone) > 0 || s.Conditions.Has(health.NoQuorum)): // the voters may all run

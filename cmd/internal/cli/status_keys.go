@@ -51,12 +51,16 @@ func certificateExpired(s raftlock.Status) bool {
 	return !s.CertificateExpires.IsZero() && time.Now().After(s.CertificateExpires)
 }
 
+// failsAuthentication reports whether the outlook names an agent that does not share a key or a CA with this one.
+func failsAuthentication(s raftlock.Status) bool {
+	return slices.ContainsFunc(s.Outlook, func(line string) bool { return strings.HasPrefix(line, errortext.ForeignTarget) })
+}
+
 // onKnownAgents says who has a key that nobody is known to lack. Agents without a common key do not gossip, so
 // they cannot tell each other which keys they have.
 func onKnownAgents(s raftlock.Status) string {
-	refused := slices.ContainsFunc(s.Outlook, func(line string) bool { return strings.HasPrefix(line, errortext.ForeignTarget) })
 	switch {
-	case s.HasQuorum && (!refused || !s.Conditions.Has(health.VoterMissing)):
+	case s.HasQuorum && (!failsAuthentication(s) || !s.Conditions.Has(health.VoterMissing)):
 		return "on all agents" // scripts wait for these words during a rotation
 	case slices.ContainsFunc(s.Nodes, func(n raftlock.Node) bool { return n.Alive && n.Name != s.Agent }):
 		return "on the agents that answer"
