@@ -19,24 +19,24 @@ const watchInterval = 2 * time.Second
 // its own. When restarted, the agent waits without starting Raft.
 var ErrHeldBack = errors.New("the voters of this cluster were lost, and another cluster was made from its state")
 
-// Doing returns a status text: what this agent waits for, or what an administrator must decide. It
-// is empty if there is nothing to report.
-func (r *Recovery) Doing() string {
+// Doing returns a status text: what this agent waits for, or else what an administrator must decide. Both
+// are empty if there is nothing to report.
+func (r *Recovery) Doing() (wait, decide string) {
 	if r.record().Wait > 0 {
-		return "waits until the last lease of the cluster that was given up has ended"
+		return "waits until the last lease of the cluster that was given up has ended", ""
 	}
 	if begun := r.record().Begun; begun != "" && len(r.places(begun)) > 0 {
-		return "other hosts wait for a new cluster that this one was about to begin: run the command again that was cut off here, " +
+		return "", "other hosts wait for a new cluster that this one was about to begin: run the command again that was cut off here, " +
 			"raftlock admin recover or raftlock snapshot restore"
 	}
 	if r.waits.Load() {
-		return "a recovery is under way: it waits until the last lease of the lost cluster has ended"
+		return "a recovery is under way: it waits until the last lease of the lost cluster has ended", ""
 	}
 	child := r.knownChild()
 	if child == "" || r.cfg.Reached() {
-		return ""
+		return "", ""
 	}
-	return "the voters of this host's cluster were lost, and cluster " + child + " was made from its state; " +
+	return "", "the voters of this host's cluster were lost, and cluster " + child + " was made from its state; " +
 		"to take this host into it, run raftlock admin follow; if the recovery was a mistake, " +
 		"first stop all agents of the new cluster: see \"If the recovery was a mistake\" in recover.md"
 }

@@ -18,7 +18,8 @@ type Code int
 const (
 	DataDirectory Code = iota // it was deleted or replaced
 	Duplicate                 // another agent runs on a copy of the data directory
-	Recovery                  // a recovery is under way, or needs an operator here
+	RecoveryWait              // a recovery waits for the old leases to end
+	Recovery                  // a recovery needs an operator here
 	RaftServer                // the leader has added this agent, but its server cannot start
 	AddressLost               // the host no longer has the agent's address
 	Certificate               // the dates of a certificate keep the agent from its leader
@@ -54,7 +55,7 @@ func (l List) Report(serves bool) (doing string, warnings []string, other bool) 
 // warns reports whether a problem that doing hides has a cause of its own, and lasts until an operator acts.
 func (l List) warns(code Code, doing string) bool {
 	switch code {
-	case TenantLink, NoCluster, Isolated, TenantMemory, Certificate: // RestartFails repeats the text of Certificate
+	case RecoveryWait, TenantLink, NoCluster, Isolated, TenantMemory, Certificate: // RestartFails repeats the last
 		return false
 	case RaftServer:
 		return l[Duplicate] == ""

@@ -62,6 +62,7 @@ var agentSituations = []situation{
 		w.clone(w.Voters[1], w.Forwarders[0])
 		return w.Voters[1]
 	}, nil},
+	{"recovery-waits", (*world).beginRecovery, nil},
 	{"recovery", func(w *world) *sim.Member {
 		w.loseVoters()
 		w.recoverAt(w.Voters[0])

@@ -152,6 +152,23 @@ func (w *world) recoverAt(m *sim.Member) {
 	time.Sleep(settle)
 }
 
+// beginRecovery starts a recovery on v1, which has to wait for a long lease.
+func (w *world) beginRecovery() *sim.Member {
+	m := w.Voters[0]
+	w.take(m, "long")
+	w.loseVoters()
+	go func() { _, _ = m.Agent().Recovery().Recover(m.Host.Context(), recovery.Options{}) }() // it ends with the host
+	return m
+}
+
+// take takes a plain lock for an hour.
+func (w *world) take(m *sim.Member, lock string) {
+	_, err := w.service(m).Server().Acquire(context.Background(), &api.AcquireRequest{
+		Lock: lock, Owner: "app", TtlNanos: new(uint64(time.Hour)), WaitNanos: new(uint64(0)),
+	})
+	must(w.t, err)
+}
+
 // recoverByMistake makes a second cluster of a voter that is only cut off.
 func (w *world) recoverByMistake(m *sim.Member) {
 	heal := w.W.Net.Isolate(m.Host)
@@ -202,10 +219,7 @@ func (w *world) forbidPrefix() {
 // useUpMemory takes locks, and then lowers the tenant's quota below their size.
 func (w *world) useUpMemory() {
 	for i := range 8 {
-		_, err := w.service(w.Sidecars[0]).Server().Acquire(context.Background(), &api.AcquireRequest{
-			Lock: fmt.Sprint(i), Owner: "app", TtlNanos: new(uint64(time.Hour)), WaitNanos: new(uint64(0)),
-		})
-		must(w.t, err)
+		w.take(w.Sidecars[0], fmt.Sprint(i))
 	}
 	for _, m := range w.Voters {
 		must(w.t, w.host(m.Host.Name).config.Load().Tenants.Registry.Load(tenantsFile("1KiB")))
