@@ -138,7 +138,7 @@ func TestStatus(t *testing.T) {
 		{"emptied voters have joined the survivors", func(s *raftlockv1.StatusResponse) {
 			s.Reach, s.HasQuorum, s.QuorumSize = raftlockv1.Reason_REASON_NO_QUORUM, false, 0
 			s.Nodes = []*raftlockv1.Node{{Name: "n1", Alive: true}, {Name: "web", Alive: true, Role: raftlockv1.Node_ROLE_FORWARDER}}
-		}, 1, []string{bringBack + "recovery: no agent that answers has the locks", "not be mounted\n", "recover --empty --above"}, 1},
+		}, 1, []string{bringBack + "recovery: no agent that answers has the locks", "without their disks mounted\n", "recover --empty --above"}, 1},
 		{"forwarders see only each other, which a partition explains", func(s *raftlockv1.StatusResponse) {
 			s.Reach, s.HasQuorum, s.QuorumSize = raftlockv1.Reason_REASON_NO_QUORUM, false, 0
 			s.Nodes = []*raftlockv1.Node{{Name: "n2"}, {Name: "web", Alive: true, Role: raftlockv1.Node_ROLE_FORWARDER}}

@@ -323,7 +323,7 @@ func recovery(v summary) []string {
 			"only if they and their disks are gone for good, see \"When the majority is lost\" in recover.md"}
 	case v.noCopy:
 		return []string{
-			"no agent that answers has the locks: the voters may still run behind a network fault, or their disks may only not be mounted",
+			"no agent that answers has the locks: the voters may still run behind a network fault, or without their disks mounted",
 			"only if all those disks are gone for good, restore a backup, or run raftlock admin recover --empty --above TOKEN: " +
 				"see docs/recover.md#every-disk-is-lost",
 		}
