@@ -51,6 +51,8 @@ type Agent struct {
 	logins     *login.Server
 	startedAt  time.Duration
 	wasReady   atomic.Bool // see Started
+	// foundNobody is true if belong has waited in vain for gossip, so that the Raft server need not wait again.
+	foundNobody atomic.Bool
 
 	publishing sync.Mutex // keeps an older state from being published after a newer one
 
@@ -102,7 +104,8 @@ func New(cfg Config) (*Agent, error) {
 	a.raft = replica.New(replica.Config{
 		Name: cfg.Name, Clock: cfg.Clock, Tracer: tracer, Network: cfg.Network, Gossip: cfg.Gossip, Link: a.Sessions(),
 		Places: func() []string { return a.router.Voters() }, Audit: a.tenantAudit(), Tenants: cfg.Tenants.entries(),
-		NameOf: a.nameOf, Alone: a.names.Alone, ReplaceAfter: cfg.ReplaceAfter, FirstVoters: a.bootstrap.FirstVoters, Joins: cfg.Joins,
+		NameOf: a.nameOf, Alone: a.names.Alone, ReplaceAfter: cfg.ReplaceAfter, FirstVoters: a.bootstrap.FirstVoters,
+		ExpectsOthers: func() bool { return cfg.Joins && !a.foundNobody.Load() },
 		ReplaceSooner: cfg.ReplaceSooner, PreferLeader: cfg.PreferLeader, HoldsExpired: cfg.Metrics.HoldsExpired,
 		Open: cfg.Open, Space: a.vitals.MeasureSpace, Transport: cfg.Transport, Consensus: a.consensus(),
 	})
@@ -317,6 +320,10 @@ func (a *Agent) belong(ctx context.Context) error {
 	d, err := a.bootstrap.Run(ctx)
 	if err != nil {
 		return err
+	}
+	if d.Kind == membership.Start && len(d.Members) == 1 && (a.cfg.Joins || len(a.peers.Addresses()) > 0) {
+		// This may be the old directory of a sole voter that has moved, and only gossip knows where to.
+		a.foundNobody.Store(!a.duplicates.AwaitView(ctx))
 	}
 	if d.Kind != membership.Follow {
 		if err := a.duplicates.AwaitNone(ctx, d.Members); err != nil {

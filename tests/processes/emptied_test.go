@@ -62,3 +62,36 @@ func TestEveryDiskIsLost(t *testing.T) {
 		t.Errorf("alone with --join-only, the voter has the cluster %q, and says %q: %v", st.ClusterID, st.Doing, err)
 	}
 }
+
+// A sole voter is moved to another host, and the old host boots again with its outdated directory.
+func TestOldHostOfAMovedSoleVoter(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	c := newCluster(t, plan{agents: 2, expect: 1})
+	old, moved := c.agents[0], c.agents[1]
+	old.start()
+	c.whole(2*formTime, 1)
+	old.leave()
+	must(t, os.CopyFS(moved.data(), os.DirFS(old.data())))
+	moved.start()
+	c.whole(formTime, 1)
+	moved.plainly("bank", "alice")
+
+	old.start()
+	says := func(text string) {
+		t.Helper()
+		until(t, formTime, "the old host says what to do", func() error {
+			st, err := old.status()
+			if err == nil && !strings.Contains(st.Doing, text) {
+				err = errors.New(st.Doing)
+			}
+			return err
+		})
+	}
+	says("the other agent is the working member")
+	moved.proc.kill()
+	says("an outdated copy of the only voter")
+	if a := old.post("acquire", `{"key":"bank","owner":"bob","ttl":"30s","wait":"1s"}`); a.Success {
+		t.Errorf("the old host grants locks: %+v", a)
+	}
+}

@@ -186,7 +186,7 @@ func (d *Duplicates) keepsWaiting(address string) bool {
 // there is none. members are members of Raft, with their present or earlier addresses.
 func (d *Duplicates) Look(ctx context.Context, members []Member) string {
 	if len(members) > 1 {
-		d.awaitView(ctx)
+		d.AwaitView(ctx)
 	}
 	// Ignore a duplicate that runs no Raft server: it was copied before this agent became a member,
 	// and must not block a voter.
@@ -203,19 +203,19 @@ func (d *Duplicates) Look(ctx context.Context, members []Member) string {
 	return address
 }
 
-// awaitView waits until gossip shows another agent, but not longer than viewTimeout.
-func (d *Duplicates) awaitView(ctx context.Context) {
+// AwaitView waits until gossip shows another agent, but not longer than viewTimeout. It reports whether one has appeared.
+func (d *Duplicates) AwaitView(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 	defer cancel()
 	for {
 		changed := d.cfg.Gossip.Changed()
 		if slices.ContainsFunc(d.cfg.Gossip.Members(), func(m Member) bool { return m.Name != d.cfg.Name }) {
-			return
+			return true
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return
+			return false
 		}
 	}
 }

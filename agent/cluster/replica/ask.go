@@ -159,7 +159,7 @@ func (s *Server) outgrown(known []consensus.Server, end consensus.LogEnd) bool {
 	alone := func() bool { // gossip always lists this agent itself
 		return !slices.ContainsFunc(s.cfg.Places(), func(place string) bool { return place != s.cfg.Consensus.Address })
 	}
-	for began := time.Now(); s.cfg.Joins && alone() && time.Since(began) < viewTimeout; {
+	for began := time.Now(); s.cfg.ExpectsOthers() && alone() && time.Since(began) < viewTimeout; {
 		time.Sleep(viewTimeout / 10)
 	}
 	places = append(places, s.cfg.Places()...)

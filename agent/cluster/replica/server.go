@@ -58,8 +58,8 @@ type Config struct {
 	PreferLeader bool
 	// FirstVoters returns the cluster's initial number of voters, or 0 if unknown.
 	FirstVoters func() int
-	// Joins is true if the agent has join targets, so that gossip finds other agents soon after the start.
-	Joins bool
+	// ExpectsOthers reports whether gossip may be about to find other agents, as just after a start.
+	ExpectsOthers func() bool
 
 	// Open opens the stores, for each start of the server. They are closed after Raft has
 	// ended.
