@@ -50,6 +50,19 @@ func TestStoryDrainRightAfterARestart(t *testing.T) {
 	}, oneForwarder)
 }
 
+// Only a restart is a reason to wait for holders. A leader that does not answer is none.
+func TestStoryDrainLongAfterTheStartWaitsForNobody(t *testing.T) {
+	story(t, func(c *Cluster) {
+		time.Sleep(10 * time.Second)
+		for _, m := range c.Voters {
+			m.Host.PowerOff()
+		}
+		if r := c.drain(c.Forwarders[0]); !r.Ready {
+			c.Fatal("an idle forwarder cannot be stopped: %v", r)
+		}
+	}, oneForwarder)
+}
+
 // A job gets plain locks during a drain, and others do not. Its request counts as a hold until it is
 // answered or queued.
 func TestStoryDrainSparesPlainRequestsOfAHolder(t *testing.T) {

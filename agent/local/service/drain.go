@@ -46,7 +46,7 @@ func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainRespo
 	_, refuses := sessions.Draining()
 	out.WaitsForTurn = !refuses
 	if free && d.awaitsResumes(ctx) {
-		free, out.Outlook = false, append(out.Outlook, "this agent has restarted, and holders may still reconnect")
+		free, out.Outlook = false, append(out.Outlook, "this agent has just started, and holders may still reconnect")
 	}
 	spared := sessions.PlainSpared()
 	held := d.heldHere(ctx)
@@ -129,12 +129,12 @@ func (d *Admin) awaitsResumes(ctx context.Context) bool {
 	if d.s.a.ClusterID() == "" { // it may be about to find its cluster again, and has no leader to ask
 		return sessions.Uptime() < resumeTimeout || sessions.Resuming()
 	}
-	if since, on := sessions.Draining(); on && since < resumeTimeout {
+	if sessions.Uptime() < resumeTimeout {
 		ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 		defer cancel()
 		earlier := &linkpb.ListSessions{Agent: d.s.a.Name(), NotIncarnation: sessions.Incarnation(), Limit: 1}
 		r, err := d.s.a.Plain().Query(ctx, &linkpb.Query{Upkeep: true, Query: &linkpb.Query_Sessions{Sessions: earlier}})
-		if err != nil || len(r.Sessions) > 0 {
+		if err != nil || len(r.Sessions) > 0 || len(r.NextSession) > 0 {
 			return true
 		}
 	}
