@@ -84,6 +84,16 @@ func checkMovedFence(t *testing.T, s store) {
 		})
 	}
 
+	t.Run("from the user's schema", func(t *testing.T) {
+		user := s.connect(t).run("SELECT current_user;")
+		c := ownSchema(t, s, user)
+		defer c.run(cleanUp)
+		c.run(`ALTER SCHEMA ` + user + ` RENAME TO "New"; CREATE SCHEMA other; SET search_path = "$user", other;`)
+		if _, err := c.do(install); code(err) != notInPrerequisiteState {
+			t.Errorf("the installer says: %v", err)
+		}
+	})
+
 	c := ownSchema(t, s, `"Old"`)
 	defer c.run(cleanUp)
 	ownSchema(t, s, "tenant")

@@ -41,14 +41,16 @@ BEGIN
     -- A fence without its table has had tokens, and a new table would accept every former holder.
     -- A function keeps the search_path of its installation when it is moved, or its schema is renamed.
     installed_here := ARRAY(SELECT concat('search_path=', quote_ident(name), ', pg_temp')
-      FROM unnest(current_schemas(false)::text[] || regexp_split_to_array(replace(callers_path, '"', ''), ' *, *')) AS name);
+      FROM unnest(current_schemas(false)::text[]
+        || regexp_split_to_array(replace(replace(callers_path, '$user', current_user), '"', ''), ' *, *')) AS name);
     SELECT pronamespace INTO fence_schema FROM pg_proc JOIN pg_class ON relnamespace = pronamespace
       WHERE proname = 'raftlock_fence' AND relname = 'raftlock_tokens' AND proconfig && installed_here
         AND NOT proconfig @> ARRAY[concat('search_path=', pronamespace::regnamespace, ', pg_temp')];
     IF fence_schema IS NOT NULL THEN
       RAISE SQLSTATE '55000' USING MESSAGE = concat('the fence has moved to the schema ', fence_schema,
         ', and a new table here would accept stale tokens: move the fence back. To keep it there, move the table and ',
-        'all three raftlock functions, and from now on install with search_path = ', fence_schema);
+        'all three raftlock functions, and install with search_path = ', fence_schema,
+        '. After that, you can also install a separate fence here');
     END IF;
     SELECT pronamespace INTO fence_schema FROM pg_proc
       WHERE proname = 'raftlock_fence' AND (pg_function_is_visible(oid) OR proconfig && installed_here)
