@@ -33,7 +33,7 @@ all agents have it, delete the old one on all hosts.`,
 		Short: "Print a new key",
 		Long:  `Print a new key. If the output is a file, only its owner and group keep access.`,
 		Example: `  (umask 077; set -o noclobber; raftlock-sidecar key new > cluster.key)  # then copy it to all hosts
-  raftlock-sidecar key new >> cluster.key                                # add a key, to rotate`,
+  raftlock-sidecar key new >> cluster.key                                # rotate: add to a fresh copy`,
 		Args:              noArguments,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
