@@ -15,17 +15,26 @@ import (
 // within a day. It allows about 2000 jumps, and one more every six days.
 const tokensAhead = 1 << 51
 
-// jumpSpread is the number of seconds among which a jump chooses. Each is worth 2^21 tokens, so the choice adds
-// less than 2^36. More would use up the margin of a recovery (fsm.View.Reborn).
-const jumpSpread = 1 << 15
+// A jump ends at one of so many seconds, each of which is worth 2^21 tokens.
+const (
+	// clockSpread counts from the clock. It is shorter than a restore takes, so that the jump after a restore
+	// ends above a forgotten one.
+	clockSpread = 1 << 6
+	// jumpSpread counts from the smallest jump that the state machine makes. It adds less than 2^36 tokens. More
+	// would use up the margin of a recovery (fsm.View.Reborn).
+	jumpSpread = 1 << 15
+)
 
 // jumpSeconds returns the time to put into a JumpTokens. The state machine jumps to that time's token, but at least
 // by command.TokenJump. A restored disk that has forgotten a jump would repeat it exactly, so the time lies a random
-// amount beyond both. Two jumps from the same counter then meet once in jumpSpread times, or more often if
-// millions of grants follow them.
+// amount beyond both.
+//
+// The jump ends above one forgotten jump if that is clockSpread seconds old, and the clock is jumpSpread seconds past
+// least. Otherwise it ends below it at most half the time, unless the clock was set back. The two meet at most once in
+// clockSpread times. Their tokens meet more often if millions of grants follow them.
 func (n *Node) jumpSeconds(token, now uint64) uint64 {
 	least := (token+command.TokenJump)>>21 + 1
-	return max(now, least) + n.cfg.Random(jumpSpread)
+	return max(now+n.cfg.Random(clockSpread), least+n.cfg.Random(jumpSpread))
 }
 
 // jumpTokens advances the fencing token counter by a large step, away from the tokens of grants that a

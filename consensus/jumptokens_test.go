@@ -75,23 +75,93 @@ func TestForgottenJumpIsNotRepeated(t *testing.T) {
 	}
 }
 
-// Each random number gives another jump, and none adds more than 2^36, on which the numbers in docs/backup.md rely.
+// While the counter decides a jump, each random number gives another one.
 func TestEveryChoiceGivesAnotherJump(t *testing.T) {
 	const now, clock = 1_800_000_000, 1_800_000_000 << 21
-	for _, token := range []uint64{0, clock - 1<<40 - 1<<35, clock - 1<<40, clock - 1, clock, clock + 1, clock + tokensAhead} {
+	for _, token := range []uint64{clock - 1<<40, clock - 1, clock, clock + 1, clock + tokensAhead} {
 		var choice, last uint64
 		n := &Node{cfg: Config{Random: func(n uint64) uint64 { return choice % n }}}
-		least := max(token+command.TokenJump, clock)
 		for choice = range 30_000 {
 			next := n.jumpSeconds(token, now) << 21
-			if next < least || next <= last {
+			if next < token+command.TokenJump || next <= last {
 				t.Fatalf("from %d, choice %d jumps to %d, and the one before to %d", token, choice, next, last)
 			}
 			last = next
 		}
-		n.cfg.Random = func(n uint64) uint64 { return n - 1 }
-		if most := n.jumpSeconds(token, now) << 21; most > least+1<<36 {
-			t.Errorf("from %d, a jump adds up to %d", token, most-least)
+	}
+}
+
+// No jump adds more than 2^36 by chance. The numbers in docs/backup.md rely on that.
+func TestLargestJump(t *testing.T) {
+	const now, clock = 1_800_000_000, 1_800_000_000 << 21
+	n := &Node{cfg: Config{Random: func(n uint64) uint64 { return n - 1 }}}
+	for _, token := range []uint64{0, clock - 1<<40 - 1<<35, clock - 1<<40, clock, clock + 1, clock + tokensAhead} {
+		least := max(token+command.TokenJump, clock)
+		if most := n.jumpSeconds(token, now) << 21; most < least || most > least+1<<36 {
+			t.Errorf("from %d, a jump ends at up to %d; want %d plus at most 2^36", token, most, least)
 		}
 	}
+}
+
+// A jump is forgotten, and the restored voter makes another from the same counter. These are the chances, which
+// the manual states, that the second ends below the first or at the same token.
+func TestChancesAfterAForgottenJump(t *testing.T) {
+	const (
+		counter = 1_800_000_000       // the backup's token counter, as a time
+		least   = counter + 1<<19 + 1 // six days later
+		past    = least + 1<<15       // and 9.1 hours more
+		day     = 24 * 60 * 60
+		rarely  = 1.0 / 1000 // endsOfJump cannot show less
+	)
+	for _, tt := range []struct {
+		name               string
+		forgotten, restore uint64  // the clock at the two jumps
+		falls, repeats     float64 // at most, and no less than 0.01 below
+	}{
+		{"the forgotten jump is 64 s old", past + day, past + day + 64, 0, 0},
+		{"the clock has just got past the counter", counter, past, 0, 0},
+		{"both have just become true", past - 64, past, 0, 0},
+		{"the forgotten jump is 32 s old", past, past + 32, 0.125, 1.0 / 128},
+		{"the clock is restored too", past + day, past + day, 0.5, 1.0 / 64},
+		{"the clock is restored too, and has nearly got past the counter", past - 64, past - 64, 0.5, 1.0 / 64},
+		{"the clock is halfway past the counter", counter, least + 1<<14, 0.375, rarely},
+		{"the counter is six days old", counter, counter + 6*day, 0.5, rarely},
+		{"the counter is ahead of the clock", counter - 90*day, counter - day, 0.5, rarely},
+		{"the clock is set back", past + day, past + day - 64, 1, 0},
+	} {
+		first, second := endsOfJump(counter<<21, tt.forgotten), endsOfJump(counter<<21, tt.restore)
+		var falls, repeats float64
+		for a, chanceA := range first {
+			for b, chanceB := range second {
+				if b < a {
+					falls += chanceA * chanceB
+				} else if b == a {
+					repeats += chanceA * chanceB
+				}
+			}
+		}
+		if falls > tt.falls || falls < tt.falls-0.01 || repeats > tt.repeats*1.001 {
+			t.Errorf("%s: tokens fall with a chance of %.4f, and repeat with %.4f; want %.4f and %.4f",
+				tt.name, falls, repeats, tt.falls, tt.repeats)
+		}
+	}
+}
+
+// endsOfJump returns the chance of each second at which a jump can end. It tries every value of a draw from up to
+// 64 numbers, and 1024 evenly spread values of a larger one, among them the highest.
+func endsOfJump(token, now uint64) map[uint64]float64 {
+	const few, many = 64, 1024
+	chances := make(map[uint64]float64)
+	for i := range uint64(few) {
+		for j := range uint64(many) {
+			n := &Node{cfg: Config{Random: func(n uint64) uint64 {
+				if n <= few {
+					return i * n / few
+				}
+				return (j+1)*n/many - 1
+			}}}
+			chances[n.jumpSeconds(token, now)] += 1.0 / (few * many)
+		}
+	}
+	return chances
 }
