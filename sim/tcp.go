@@ -16,10 +16,10 @@ import (
 )
 
 // This file simulates TCP connections with TLS, for ClusterConfig.TCP. A new connection costs one round
-// trip for each handshake. Of the faults, only delays, cuts, crashes and Forget apply.
+// trip for each handshake. Of the faults, only delays, cuts, pauses, crashes and Forget apply.
 // Bandwidth has no limit.
 
-// retransmitAfter is how often bytes that a cut has stopped are sent again.
+// retransmitAfter is how often bytes that a cut or a pause has stopped are sent again.
 const retransmitAfter = 200 * time.Millisecond
 
 // handshakeTimeout is that of package trust.
@@ -213,9 +213,10 @@ const untilWoken time.Duration = math.MaxInt64
 
 // tryRead returns the result of Read, or how long to wait before the next try.
 func (c *tcpConn) tryRead(p []byte) (n int, wait time.Duration, err error) {
-	w := c.inc.host.w
+	from, to := c.peer.inc.host, c.inc.host
+	w := to.w
 	w.mu.Lock()
-	cut := w.Net.blocked(c.peer.inc.host, c.inc.host, false)
+	stopped := from.gate != nil || to.gate != nil || w.Net.blocked(from, to, false)
 	w.mu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -230,7 +231,7 @@ func (c *tcpConn) tryRead(p []byte) (n int, wait time.Duration, err error) {
 		return 0, 0, os.ErrDeadlineExceeded
 	case len(c.incoming) == 0, c.inc.cpu.isFrozen():
 		return 0, left, nil
-	case cut:
+	case stopped:
 		return 0, min(left, retransmitAfter), nil
 	}
 	first := &c.incoming[0]
