@@ -364,10 +364,25 @@ func (x *strike) stopApp() {
 
 // transfer makes m hand over its leadership to another voter. It does not wait, because a
 // transfer can hang.
+//
+// The first transfer of a term calls the library directly, so that it may choose a voter that hangs. Later ones take the
+// agent's own way, which avoids such a voter: a second transfer to it would block two of the library's goroutines
+// for ever (hashicorp/raft#696).
 func (x *strike) transfer(m *Member) {
-	if node := m.node(); node != nil {
-		x.s.background(func(ctx context.Context) { _ = node.Transfer(ctx, "", "") })
+	agent, node := m.Agent(), m.node()
+	if node == nil {
+		return
 	}
+	if _, again := x.s.transferred.LoadOrStore(hostTerm{m.Host, node.Term()}, true); again {
+		x.s.background(func(ctx context.Context) { _ = agent.Raft().HandOver(ctx) })
+		return
+	}
+	x.s.background(func(ctx context.Context) { _ = node.Transfer(ctx, "", "") })
+}
+
+type hostTerm struct {
+	host *Host
+	term uint64
 }
 
 // removeVoter removes a voter from Raft's configuration, as a leader does that misses the

@@ -41,6 +41,8 @@ type Schedule struct {
 	// unheard means that the next leader that hands over its leadership receives nothing
 	// from the voters after that.
 	unheard atomic.Bool
+	// transferred has each hostTerm in which a fault has begun a transfer.
+	transferred sync.Map
 
 	workers sync.WaitGroup
 	stop    context.Context // ended by halt; then all workers stop
