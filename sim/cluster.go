@@ -356,7 +356,8 @@ func (c *Cluster) logger(h *Host) *slog.Logger {
 
 // watchful reads the agents' logs for the checkers. From three messages they learn which host
 // leads a term ("serving as leader"), that an agent has a link ("connected to leader"), and that a
-// leader is about to change the members of Raft ("changing Raft membership"). Detours are counted.
+// leader is about to change the members of Raft ("changing Raft membership"). Detours and
+// forgotten links are counted.
 type watchful struct {
 	c    *Cluster
 	h    *Host
@@ -387,6 +388,8 @@ func (l watchful) Handle(ctx context.Context, r slog.Record) error {
 		})
 	case "the leader does not answer directly: taking a detour":
 		l.c.Checks.count("detours")
+	case "the link is silent, but the leader answers on another connection; reconnecting":
+		l.c.Checks.count("forgotten links")
 	case "connected to leader":
 		r.Attrs(func(a slog.Attr) bool {
 			if a.Key == "term" {

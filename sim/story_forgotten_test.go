@@ -56,7 +56,8 @@ func TestStoryForgottenConnections(t *testing.T) {
 	}
 }
 
-// A link that is forgotten again and again is replaced quickly only now and then.
+// A link that is forgotten again and again is replaced quickly only once in 10 s. In between, the agent may take
+// a detour and leave it again. Even then a link lasts for 2 s: until its next heartbeat, and a second of silence.
 func TestStoryForgottenAgain(t *testing.T) {
 	story(t, func(c *Cluster) {
 		m := c.Forwarders[0]
@@ -67,8 +68,9 @@ func TestStoryForgottenAgain(t *testing.T) {
 			time.Sleep(time.Second)
 			c.W.Net.Forget(m.Host)
 		}
-		if links := c.Checks.Count("links") - before; links > 6 {
-			c.Fatal("%d links in 30 s", links)
+		links, quick := c.Checks.Count("links")-before, c.Checks.Count("forgotten links")
+		if quick < 1 || quick > 3 || links > 15 {
+			c.Fatal("%d links in 30 s, and %d of them quickly", links, quick)
 		}
 	}, func(cfg *ClusterConfig) { cfg.Voters = 3 })
 }
