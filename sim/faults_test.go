@@ -34,3 +34,15 @@ func TestTransfersToHungVotersEnd(t *testing.T) {
 		time.Sleep(5 * time.Second) // until the disks work again, and all calls have ended
 	}, func(cfg *ClusterConfig) { cfg.Voters = 3 })
 }
+
+// A fault waits until it may lose a host, which can take a minute. The checkers must count from the loss.
+func TestLateLossEndsTheCalm(t *testing.T) {
+	story(t, func(c *Cluster) {
+		c.Checks.judgeCalm()
+		time.Sleep(calmGrace + time.Second)
+		same(t, "calm before the loss", c.Checks.calmFor(), time.Second)
+		x := &strike{s: &Schedule{c: c}}
+		x.loses(c.anyFollower())
+		same(t, "calm after the loss", c.Checks.calmFor(), 0)
+	})
+}

@@ -218,6 +218,7 @@ func (x *strike) lose(m *Member) {
 // loses makes a host disappear. The function that it returns reports whether the host has been
 // away ever since.
 func (x *strike) loses(m *Member) (lost func() bool) {
+	x.s.c.Checks.disturb(0) // the fault may have waited long for this moment
 	m.Host.Lose()
 	x.killOn(m)
 	life := m.Host.Incarnation()
