@@ -3433,8 +3433,10 @@ type LockInfo struct {
 	// If the holder is gone and the lock is kept for its minimum time: the remaining time.
 	KeptNanos uint64 `protobuf:"varint,10,opt,name=kept_nanos,json=keptNanos,proto3" json:"kept_nanos,omitempty"`
 	// The holders and waiters, if the query set `people`.
-	HeldBy        []*LockHolder `protobuf:"bytes,11,rep,name=held_by,json=heldBy,proto3" json:"held_by,omitempty"`
-	Queue         []*LockWaiter `protobuf:"bytes,12,rep,name=queue,proto3" json:"queue,omitempty"`
+	HeldBy []*LockHolder `protobuf:"bytes,11,rep,name=held_by,json=heldBy,proto3" json:"held_by,omitempty"`
+	Queue  []*LockWaiter `protobuf:"bytes,12,rep,name=queue,proto3" json:"queue,omitempty"`
+	// As in LockHolder, for holder.
+	Permits       uint32 `protobuf:"varint,13,opt,name=permits,proto3" json:"permits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3553,6 +3555,13 @@ func (x *LockInfo) GetQueue() []*LockWaiter {
 	return nil
 }
 
+func (x *LockInfo) GetPermits() uint32 {
+	if x != nil {
+		return x.Permits
+	}
+	return 0
+}
+
 type LockHolder struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Holder *command.Holder        `protobuf:"bytes,1,opt,name=holder,proto3" json:"holder,omitempty"`
@@ -3570,8 +3579,10 @@ type LockHolder struct {
 	// As in raftlock.v1.Holder. Up to 0.4.0, both are 0.
 	HeldAtLeastNanos uint64 `protobuf:"varint,8,opt,name=held_at_least_nanos,json=heldAtLeastNanos,proto3" json:"held_at_least_nanos,omitempty"`
 	Pid              int32  `protobuf:"varint,9,opt,name=pid,proto3" json:"pid,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// As in raftlock.v1.Holder. Up to 0.13.0, it is 0.
+	Permits       uint32 `protobuf:"varint,10,opt,name=permits,proto3" json:"permits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LockHolder) Reset() {
@@ -3663,6 +3674,13 @@ func (x *LockHolder) GetHeldAtLeastNanos() uint64 {
 func (x *LockHolder) GetPid() int32 {
 	if x != nil {
 		return x.Pid
+	}
+	return 0
+}
+
+func (x *LockHolder) GetPermits() uint32 {
+	if x != nil {
+		return x.Permits
 	}
 	return 0
 }
@@ -6377,7 +6395,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"attachment\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12\"\n" +
 	"\rlease_on_exit\x18\x04 \x01(\bR\vleaseOnExit\x12:\n" +
-	"\tprocesses\x18\x05 \x03(\v2\x1c.raftlock.command.v1.ProcessR\tprocesses\"\xdf\x03\n" +
+	"\tprocesses\x18\x05 \x03(\v2\x1c.raftlock.command.v1.ProcessR\tprocesses\"\xf9\x03\n" +
 	"\bLockInfo\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x123\n" +
 	"\x06holder\x18\x02 \x01(\v2\x1b.raftlock.command.v1.HolderR\x06holder\x12\x18\n" +
@@ -6392,8 +6410,9 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"kept_nanos\x18\n" +
 	" \x01(\x04R\tkeptNanos\x125\n" +
 	"\aheld_by\x18\v \x03(\v2\x1c.raftlock.link.v1.LockHolderR\x06heldBy\x122\n" +
-	"\x05queue\x18\f \x03(\v2\x1c.raftlock.link.v1.LockWaiterR\x05queueB\x13\n" +
-	"\x11_lease_left_nanos\"\xe0\x02\n" +
+	"\x05queue\x18\f \x03(\v2\x1c.raftlock.link.v1.LockWaiterR\x05queue\x12\x18\n" +
+	"\apermits\x18\r \x01(\rR\apermitsB\x13\n" +
+	"\x11_lease_left_nanos\"\xfa\x02\n" +
 	"\n" +
 	"LockHolder\x123\n" +
 	"\x06holder\x18\x01 \x01(\v2\x1b.raftlock.command.v1.HolderR\x06holder\x12\x1b\n" +
@@ -6405,7 +6424,9 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"held_nanos\x18\x06 \x01(\x04R\theldNanos\x12\x1a\n" +
 	"\bidentity\x18\a \x01(\tR\bidentity\x12-\n" +
 	"\x13held_at_least_nanos\x18\b \x01(\x04R\x10heldAtLeastNanos\x12\x10\n" +
-	"\x03pid\x18\t \x01(\x05R\x03pidB\x13\n" +
+	"\x03pid\x18\t \x01(\x05R\x03pid\x12\x18\n" +
+	"\apermits\x18\n" +
+	" \x01(\rR\apermitsB\x13\n" +
 	"\x11_lease_left_nanos\"\x92\x02\n" +
 	"\n" +
 	"LockWaiter\x123\n" +

@@ -92,6 +92,9 @@ type Holder struct {
 	HeldAtLeast time.Duration `json:"-"`
 	// PID is the holder's process id, as its agent sees it. It is 0 if that is not known.
 	PID int `json:"pid,omitempty"`
+	// Permits is how many permits this holder has asked for. It is 0 if the lock has none, if the holder is of
+	// another tenant, or if the leader or this host's agent runs 0.13.0 or older.
+	Permits int `json:"permits,omitempty"`
 }
 
 // Waiter is a request in the queue of a lock.
@@ -592,7 +595,7 @@ func newLockInfo(l *raftlockv1.LockInfo, stale bool) LockInfo {
 		info.HeldBy = append(info.HeldBy, Holder{Owner: h.GetOwner(), Agent: h.GetAgent(), User: h.GetUser(), Session: hex.EncodeToString(h.GetSession()),
 			Token: h.GetToken(), Permit: permitOf(l.GetMode(), h.GetPermit()), WaitsFor: h.GetWaitsFor(), WaitsForOwner: h.GetWaitsForOwner(),
 			Process: strings.ToLower(enumName(h.GetProcess(), "PROCESS_")), LeaseLeft: toDuration(h.GetLeaseLeftNanos()), HeldFor: toDuration(h.GetHeldNanos()),
-			HeldAtLeast: toDuration(h.GetHeldAtLeastNanos()), PID: int(h.GetPid())})
+			HeldAtLeast: toDuration(h.GetHeldAtLeastNanos()), PID: int(h.GetPid()), Permits: int(h.GetPermits())})
 	}
 	for _, w := range l.GetQueue() {
 		info.Queue = append(info.Queue, Waiter{Owner: w.GetOwner(), Agent: w.GetAgent(), User: w.GetUser(), Session: hex.EncodeToString(w.GetSession()),

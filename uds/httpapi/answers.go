@@ -66,8 +66,8 @@ type readLock struct {
 	Queue   []waiter     `json:"queue,omitempty"`
 }
 
-// lockHolder is a holder in the answer to a read. The fields other than holder and User are set
-// only with people=true.
+// lockHolder is a holder in the answer to a read. The fields other than holder, User and Permits
+// are set only with people=true.
 type lockHolder struct {
 	holder
 	// Process says whether the holder's process lives.
@@ -82,6 +82,8 @@ type lockHolder struct {
 	WaitsFor      string `json:"waits_for,omitempty"`
 	WaitsForOwner string `json:"waits_for_owner,omitempty"`
 	User          string `json:"user,omitempty"`
+	// Permits is how many permits the holder has asked for.
+	Permits uint32 `json:"permits,omitempty"`
 }
 
 // waiter is a request in the queue of a lock.
@@ -117,7 +119,7 @@ func (h *Handler) readLock(l *api.LockInfo) readLock {
 		one := lockHolder{holder: holder{
 			Owner: h.GetOwner(), Version: h.GetToken(), Agent: h.GetAgent(), Session: hex.EncodeToString(h.GetSession()),
 			Permit: permitOf(l.GetMode(), h.GetPermit()),
-		}, WaitsFor: h.GetWaitsFor(), WaitsForOwner: h.GetWaitsForOwner(), User: h.GetUser(), PID: h.GetPid()}
+		}, WaitsFor: h.GetWaitsFor(), WaitsForOwner: h.GetWaitsForOwner(), User: h.GetUser(), PID: h.GetPid(), Permits: h.GetPermits()}
 		if h.GetProcess() != api.Process_PROCESS_UNSPECIFIED {
 			one.Process = strings.ToLower(strings.TrimPrefix(h.GetProcess().String(), "PROCESS_"))
 		}

@@ -134,18 +134,22 @@ func (s *Sidecar) checkQuery(q *linkpb.Query) *command.Result {
 	return denied("tenant %s may not make this kind of read", s.tenant.Name)
 }
 
-// hide removes the names of foreign locks, and the ids and commands of foreign processes, from an outgoing frame.
+// hide removes the names of foreign locks, the ids and commands of foreign processes, and the numbers of permits
+// that they asked for, from an outgoing frame.
 func (s *Sidecar) hide(f *link.Down) {
 	if p := f.GetProposed(); p.GetHolderPid() != 0 && fsm.TenantOf(p.HeldBy.GetOwner()) != s.tenant.Name {
 		p.HolderPid = 0
 	}
 	for _, lock := range f.GetQuery().GetLocks() {
+		if fsm.TenantOf(lock.Identity) != s.tenant.Name {
+			lock.Permits = 0
+		}
 		for _, h := range lock.HeldBy {
 			if !s.tenant.Has(h.WaitsFor) {
 				h.WaitsFor, h.WaitsForOwner = "", ""
 			}
 			if fsm.TenantOf(h.Identity) != s.tenant.Name {
-				h.Pid = 0
+				h.Pid, h.Permits = 0, 0
 			}
 		}
 		for _, w := range lock.Queue {

@@ -115,12 +115,13 @@ func lockInfo(i fsm.LockInfo, view *fsm.View) *linkpb.LockInfo {
 	l := &linkpb.LockInfo{
 		Lock: i.Lock, Holder: i.Holder, Revoked: i.Revoked, Waiters: i.Waiters,
 		Metadata: i.Metadata, TtlNanos: i.TTLNanos, Identity: i.Identity, Holders: i.Holders,
+		Permits: view.Permits(i.Lock, i.Holder),
 	}
 	if l.Identity == "" { // the lock is only kept
 		l.Identity = view.User(i.Holder)
 	}
 	for _, h := range i.HeldBy {
-		l.HeldBy = append(l.HeldBy, &linkpb.LockHolder{Holder: h, Identity: view.User(h)})
+		l.HeldBy = append(l.HeldBy, &linkpb.LockHolder{Holder: h, Identity: view.User(h), Permits: view.Permits(i.Lock, h)})
 	}
 	return l
 }
@@ -138,7 +139,7 @@ const (
 // is itself waiting for.
 func addPeople(l *linkpb.LockInfo, view *fsm.View, limit int) {
 	if len(l.HeldBy) == 0 {
-		l.HeldBy = []*linkpb.LockHolder{{Holder: l.Holder, Identity: l.Identity}}
+		l.HeldBy = []*linkpb.LockHolder{{Holder: l.Holder, Identity: l.Identity, Permits: l.Permits}}
 	}
 	l.HeldBy = l.HeldBy[:min(limit, len(l.HeldBy))]
 	for _, h := range l.HeldBy {

@@ -404,11 +404,14 @@ func apiLock(l *linkpb.LockInfo) *api.LockInfo {
 		Holder: holderWithUser(l.Lock, l.Holder, l.Identity), LeaseLeftNanos: l.LeaseLeftNanos,
 		Mode: api.Mode(l.Holder.GetMode()), Holders: l.Holders, KeptNanos: l.KeptNanos,
 	}
+	if out.Holder != nil {
+		out.Holder.Permits = l.Permits
+	}
 	for _, h := range l.HeldBy {
 		holder := holderWithUser(l.Lock, h.Holder, h.Identity)
 		holder.WaitsFor, holder.WaitsForOwner = h.WaitsFor, h.WaitsForOwner
 		holder.LeaseLeftNanos, holder.HeldNanos = h.LeaseLeftNanos, h.HeldNanos
-		holder.HeldAtLeastNanos, holder.Pid = h.HeldAtLeastNanos, h.Pid
+		holder.HeldAtLeastNanos, holder.Pid, holder.Permits = h.HeldAtLeastNanos, h.Pid, h.Permits
 		if len(holder.Session) > 0 {
 			holder.Process = api.Process(h.Process)
 		}

@@ -809,7 +809,10 @@ type Holder struct {
 	HeldAtLeastNanos uint64 `protobuf:"varint,12,opt,name=held_at_least_nanos,json=heldAtLeastNanos,proto3" json:"held_at_least_nanos,omitempty"`
 	// The holder's process id, as its agent sees it. Set only if the request's field people is true. 0: the
 	// lock has no session, the agent does not see the process, or it is not of the tenant that asks.
-	Pid           int32 `protobuf:"varint,13,opt,name=pid,proto3" json:"pid,omitempty"`
+	Pid int32 `protobuf:"varint,13,opt,name=pid,proto3" json:"pid,omitempty"`
+	// How many permits this holder has asked for. Set only in LockInfo. 0: the lock has no permits, the holder is
+	// not of the tenant that asks, or the agent that answers the read runs 0.13.0 or older.
+	Permits       uint32 `protobuf:"varint,14,opt,name=permits,proto3" json:"permits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -931,6 +934,13 @@ func (x *Holder) GetHeldAtLeastNanos() uint64 {
 func (x *Holder) GetPid() int32 {
 	if x != nil {
 		return x.Pid
+	}
+	return 0
+}
+
+func (x *Holder) GetPermits() uint32 {
+	if x != nil {
+		return x.Permits
 	}
 	return 0
 }
@@ -2496,7 +2506,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\fwaited_nanos\x18\b \x01(\x04R\vwaitedNanos\x12\x10\n" +
 	"\x03pid\x18\t \x01(\x05R\x03pid\x12\x18\n" +
 	"\acommand\x18\n" +
-	" \x01(\tR\acommand\"\xa9\x03\n" +
+	" \x01(\tR\acommand\"\xc3\x03\n" +
 	"\x06Holder\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
@@ -2512,7 +2522,8 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	" \x01(\x04R\theldNanos\x12\x12\n" +
 	"\x04user\x18\v \x01(\tR\x04user\x12-\n" +
 	"\x13held_at_least_nanos\x18\f \x01(\x04R\x10heldAtLeastNanos\x12\x10\n" +
-	"\x03pid\x18\r \x01(\x05R\x03pidB\x13\n" +
+	"\x03pid\x18\r \x01(\x05R\x03pid\x12\x18\n" +
+	"\apermits\x18\x0e \x01(\rR\apermitsB\x13\n" +
 	"\x11_lease_left_nanos\"\x89\x03\n" +
 	"\vListRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x18\n" +

@@ -111,6 +111,11 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 	for _, h := range l.HeldBy {
 		b.WriteString(plainLease(l, h))
 	}
+	for _, h := range l.HeldBy {
+		if h.Permits > 0 {
+			fmt.Fprintf(&b, "permits:  %d asked for by %s, token %d\n", h.Permits, plain(who(h.Owner, h.Session, h.Agent)), h.Token)
+		}
+	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }

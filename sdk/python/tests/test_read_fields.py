@@ -23,6 +23,7 @@ NOT_CONVERTED = {
     "WatchResponse.missed": 'follow turns it into the change "missed"',
     "WatchResponse.since_unix_nanos": FOR_HISTORY,
     "Change.unix_nanos": FOR_HISTORY,
+    "Holder.permits": "it is for operators, who have raftlock get",
     "StatusResponse.state_bytes": FOR_OPERATORS,
     "StatusResponse.state_max_bytes": FOR_OPERATORS,
     "StatusResponse.tenants": FOR_OPERATORS,
