@@ -99,7 +99,7 @@ type Config struct {
 	Gone func(*command.Process) bool
 	// Admit says whether an identity may open a session or acquire a lock now (see
 	// session.Config). If it is nil, the answer is always yes.
-	Admit func(identity string) (later time.Duration, ok bool)
+	Admit func(identity, command string, pid int32) (later time.Duration, ok bool)
 	// Policy is as in session.Config.
 	Policy session.Policy
 	// Limits describes what Admit allows, for the text of errors.

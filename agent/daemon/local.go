@@ -31,7 +31,9 @@ func (d *Daemon) openHost() (h hostParts, err error) {
 	if d.kernel, err = newKernel(); err != nil {
 		return h, err
 	}
-	h.limiter = limit.New(d.opt.limits())
+	limits := d.opt.limits()
+	limits.Log = d.log
+	h.limiter = limit.New(limits)
 	h.services = service.Config{
 		Clock: d.kernel.clock, Wall: time.Now, Rand: rand.Reader, Metrics: d.opt.Telemetry.Instruments(),
 		Peer: d.kernel.peer, Identity: identity, Departure: uds.Departure, Limiter: h.limiter, Memory: requestMemory{},

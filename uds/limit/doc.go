@@ -10,6 +10,6 @@
 //
 // [Memory] limits the bytes of each identity's unfinished requests and unread answers.
 //
-// The package starts no goroutine. A [Limiter], a Turns and a Memory may be used from any
-// goroutine.
+// The package's only goroutine is that of a timer, which logs a refusal by the rate one second later.
+// Nobody waits for it. A [Limiter], a Turns and a Memory may be used from any goroutine.
 package limit

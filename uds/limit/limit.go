@@ -2,6 +2,7 @@ package limit
 
 import (
 	"fmt"
+	"log/slog"
 	"math"
 	"sync"
 	"time"
@@ -33,9 +34,12 @@ type Config struct {
 	// Concurrent is the number of requests that may be in flight, including those
 	// that wait for a lock.
 	Concurrent int
+	// Log gets a line about refusals by Rate, at most once a minute for each identity. It may be nil.
+	Log *slog.Logger
 }
 
-// Limiter applies the limits to each identity. New makes one.
+// Limiter applies the limits to each identity. New makes one. The command and pid that its methods take
+// are those of the calling process, or zero if unknown. They are only for the log.
 type Limiter struct {
 	c  Config
 	mu sync.Mutex // guards the rest
@@ -45,8 +49,11 @@ type Limiter struct {
 
 // counts has one identity's token buckets and its number of requests in flight.
 type counts struct {
+	identity           string
 	requests, renewals *rate.Limiter
 	concurrent         int
+	census             *census   // nil, except in the second after a refusal
+	loggedAt           time.Time // when the last census ended
 }
 
 // New makes a Limiter.
@@ -70,14 +77,15 @@ func (l *Limiter) Limits() string {
 
 // Enter asks whether a request may begin. If ok is true, leave must be called once,
 // when the request has ended. If it is false, later says when to try again.
-func (l *Limiter) Enter(identity string) (leave func(), later time.Duration, ok bool) {
+func (l *Limiter) Enter(identity, command string, pid int32) (leave func(), later time.Duration, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	n := l.find(identity)
+	n, from := l.find(identity), process{command, pid}
 	if l.c.Concurrent != Off && n.concurrent >= l.c.Concurrent {
+		n.count(n.requests, from)
 		return nil, concurrentLater, false
 	}
-	if later, ok = take(n.requests); !ok {
+	if later, ok = l.take(n, n.requests, from); !ok {
 		return nil, later, false
 	}
 	n.concurrent++
@@ -90,27 +98,31 @@ func (l *Limiter) Enter(identity string) (leave func(), later time.Duration, ok 
 
 // Admit counts a request against the rate only. It is for requests on a session's
 // stream, because the session limits how many are in flight.
-func (l *Limiter) Admit(identity string) (later time.Duration, ok bool) {
+func (l *Limiter) Admit(identity, command string, pid int32) (later time.Duration, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return take(l.find(identity).requests)
+	n := l.find(identity)
+	return l.take(n, n.requests, process{command, pid})
 }
 
 // Renew applies the rate limit to a renewal. Renewals have their own token bucket, so other
 // requests cannot starve them.
-func (l *Limiter) Renew(identity string) (later time.Duration, ok bool) {
+func (l *Limiter) Renew(identity, command string, pid int32) (later time.Duration, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return take(l.find(identity).renewals)
+	n := l.find(identity)
+	return l.take(n, n.renewals, process{command, pid})
 }
 
-// take takes one token from a bucket. If there is none, it takes nothing, and returns
-// how long the caller has to wait for the next one.
-func take(bucket *rate.Limiter) (later time.Duration, ok bool) {
+// take takes one token from a bucket of n. If there is none, it takes nothing, and returns
+// how long the request has to wait for the next one. The caller holds mu.
+func (l *Limiter) take(n *counts, bucket *rate.Limiter, from process) (later time.Duration, ok bool) {
+	n.count(bucket, from)
 	now := time.Now()
 	r := bucket.ReserveN(now, 1)
 	if later = r.DelayFrom(now); later > 0 {
 		r.CancelAt(now)
+		l.noteRefusal(n, bucket, from)
 		return later, false
 	}
 	return 0, true
@@ -124,7 +136,7 @@ func (l *Limiter) find(identity string) *counts {
 		if l.c.Rate == Off {
 			limit, burst = rate.Inf, math.MaxInt
 		}
-		n = &counts{requests: rate.NewLimiter(limit, burst), renewals: rate.NewLimiter(limit, burst)}
+		n = &counts{identity: identity, requests: rate.NewLimiter(limit, burst), renewals: rate.NewLimiter(limit, burst)}
 		l.of[identity] = n
 	}
 	return n

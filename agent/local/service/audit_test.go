@@ -17,10 +17,12 @@ import (
 // full is a limiter that refuses everything but renewals.
 type full struct{}
 
-func (full) Enter(string) (func(), time.Duration, bool) { return nil, time.Second, false }
-func (full) Admit(string) (time.Duration, bool)         { return time.Second, false }
-func (full) Renew(string) (time.Duration, bool)         { return 0, true }
-func (full) Limits() string                             { return "" }
+func (full) Enter(string, string, int32) (func(), time.Duration, bool) {
+	return nil, time.Second, false
+}
+func (full) Admit(string, string, int32) (time.Duration, bool) { return time.Second, false }
+func (full) Renew(string, string, int32) (time.Duration, bool) { return 0, true }
+func (full) Limits() string                                    { return "" }
 
 // The audit log has one event for each request that is refused, with the reason that the
 // caller gets.

@@ -6,22 +6,24 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlock/raftlock/agent/local/audit"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // Limiter limits the requests that each identity makes to this agent. Its methods are
 // called from any goroutine and must be quick. If ok is false, the request is
-// refused, and later says how long to wait before the next try.
+// refused, and later says how long to wait before the next try. command and pid are those of the
+// calling process, or zero if unknown.
 type Limiter interface {
 	// Enter counts a request: a read, or an acquire for as long as it waits. If ok is
 	// true, leave must be called when the request has ended.
-	Enter(identity string) (leave func(), later time.Duration, ok bool)
+	Enter(identity, command string, pid int32) (leave func(), later time.Duration, ok bool)
 	// Admit counts a request against the rate only.
-	Admit(identity string) (later time.Duration, ok bool)
+	Admit(identity, command string, pid int32) (later time.Duration, ok bool)
 	// Renew counts a renewal. Renewals must have their own limit, so that other requests cannot
 	// starve them.
-	Renew(identity string) (later time.Duration, ok bool)
+	Renew(identity, command string, pid int32) (later time.Duration, ok bool)
 	// Limits describes what is allowed, for the error of a refused request.
 	Limits() string
 }
@@ -76,6 +78,14 @@ func (s *API) identity(ctx context.Context) (string, error) {
 	return "", s.refusal(errNoPeer, changes)
 }
 
+// callingProcess returns what is known of the process that sent a request.
+func (s *API) callingProcess(ctx context.Context) audit.Caller {
+	if s.cfg.Caller == nil {
+		return audit.Caller{}
+	}
+	return s.cfg.Caller(ctx)
+}
+
 // enter waits for a request's turn, and then counts or refuses it. leave must be called when the request has
 // ended.
 func (s *API) enter(ctx context.Context, d demand, e effect) (leave func(), err error) {
@@ -106,8 +116,9 @@ func (s *API) enterWait(ctx context.Context, d demand, e effect) (leave, lasts f
 		}
 		leaveGate() // last, so that the Limiter has room for the request that passes next
 	}
+	from := s.callingProcess(ctx)
 	for range d.places {
-		uncount, later, ok := s.cfg.Limiter.Enter(identity)
+		uncount, later, ok := s.cfg.Limiter.Enter(identity, from.Command, from.PID)
 		if !ok {
 			leave()
 			return nil, nil, s.limited("requests of "+identity, later)
@@ -130,8 +141,9 @@ func (s *API) enterRecount(ctx context.Context, n int) (leave func(), ok bool) {
 	if err != nil || s.admitMemory(ctx) != nil {
 		return nil, false
 	}
+	from := s.callingProcess(ctx)
 	for range requestsFor(n) {
-		if _, ok := s.cfg.Limiter.Admit(identity); !ok {
+		if _, ok := s.cfg.Limiter.Admit(identity, from.Command, from.PID); !ok {
 			return nil, false
 		}
 	}
@@ -139,11 +151,12 @@ func (s *API) enterRecount(ctx context.Context, n int) (leave func(), ok bool) {
 	return leave, err == nil
 }
 
-func (s *API) admitRenewal(identity string) error {
+func (s *API) admitRenewal(ctx context.Context, identity string) error {
 	if s.cfg.Limiter == nil {
 		return nil
 	}
-	if later, ok := s.cfg.Limiter.Renew(identity); !ok {
+	from := s.callingProcess(ctx)
+	if later, ok := s.cfg.Limiter.Renew(identity, from.Command, from.PID); !ok {
 		return s.limited("renewals of "+identity, later)
 	}
 	return nil

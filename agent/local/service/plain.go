@@ -223,7 +223,7 @@ func (s *API) Renew(ctx context.Context, q *api.RenewRequest) (*api.RenewRespons
 	if err != nil {
 		return nil, err
 	}
-	if err := s.admitRenewal(identity); err != nil {
+	if err := s.admitRenewal(ctx, identity); err != nil {
 		s.a.Plain().ExplainRefusedRenewal(q.Lock, q.Owner, q.Token)
 		return nil, err
 	}

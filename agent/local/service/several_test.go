@@ -30,7 +30,7 @@ type counting struct {
 	limit, entered, left int
 }
 
-func (l *counting) Enter(string) (leave func(), later time.Duration, ok bool) {
+func (l *counting) Enter(string, string, int32) (leave func(), later time.Duration, ok bool) {
 	if l.entered++; l.entered > l.limit {
 		return nil, time.Second, false
 	}

@@ -43,7 +43,7 @@ func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace, draine
 			s.refuseAcquire(q, t, DrainReason, drainText)
 			return
 		}
-		if later, ok := s.host.admits(s.opener.peer.Identity()); !ok {
+		if later, ok := s.host.admits(s.opener.peer.Identity(), s.stream); !ok {
 			s.refuseAcquire(q, t, api.Reason_REASON_RATE_LIMITED, translate.TooMany("requests of this user", s.host.cfg.Limits, later))
 			return
 		}

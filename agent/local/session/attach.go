@@ -46,7 +46,7 @@ func (h *Host) open(
 		if drained {
 			return nil, str.refuse(q.Seq, DrainReason, drainText)
 		}
-		if later, ok := h.admits(peer.Identity()); !ok {
+		if later, ok := h.admits(peer.Identity(), str); !ok {
 			return nil, str.refuse(q.Seq, api.Reason_REASON_RATE_LIMITED, translate.TooMany("requests of this user", h.cfg.Limits, later))
 		}
 		if why, detail := h.mayNotOpen(peer); why != api.Reason_REASON_OK {

@@ -103,7 +103,7 @@ func TestAudit(t *testing.T) {
 			s.applied(s.proposal(), &command.Result{Standings: []*command.Standing{goneStanding(3, command.Gone_GONE_LIMIT)}})
 		}, "refused y 0 LIMIT"},
 		{"a limit of the agent", func(s *side, a *app) {
-			s.h.cfg.Admit = func(string) (time.Duration, bool) { return time.Second, false }
+			s.h.cfg.Admit = func(string, string, int32) (time.Duration, bool) { return time.Second, false }
 			a.acquire(3, "y")
 		}, "refused y 0 RATE_LIMITED too many requests of this user; retry in 1s"},
 		{"a session with another secret", func(s *side, _ *app) {

@@ -251,7 +251,7 @@ func linkIsNotFlooded(t *testing.T, sessions, holds int) {
 func TestRateOfAUser(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		full := false
-		s.h.cfg.Admit = func(identity string) (time.Duration, bool) {
+		s.h.cfg.Admit = func(identity, _ string, _ int32) (time.Duration, bool) {
 			if identity != "uid:1" {
 				t.Errorf("asked of %q", identity)
 			}

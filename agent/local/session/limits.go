@@ -6,11 +6,11 @@ import (
 
 // admits applies the user's rate limit to an open or acquire, and returns the retry delay if it
 // refuses. No other request on a stream is rate limited.
-func (h *Host) admits(identity string) (later time.Duration, ok bool) {
+func (h *Host) admits(identity string, from *stream) (later time.Duration, ok bool) {
 	if h.cfg.Admit == nil {
 		return 0, true
 	}
-	return h.cfg.Admit(identity)
+	return h.cfg.Admit(identity, from.peer.Command(), from.pid)
 }
 
 // IdentityInLog returns the name of an identity in the Raft log, such as "uid:1000@host-a". It

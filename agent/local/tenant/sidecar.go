@@ -48,7 +48,7 @@ type Config struct {
 
 	Gone           func(*command.Process) bool
 	Problems       *problem.Board
-	Admit          func(identity string) (later time.Duration, ok bool)
+	Admit          func(identity, command string, pid int32) (later time.Duration, ok bool)
 	Policy         session.Policy
 	Limits         string
 	TracerProvider trace.TracerProvider
