@@ -235,7 +235,7 @@ func (s *Session) finishAcquire(ctx context.Context, l *Lock, part bool) error {
 // holderOf describes the holder of a lock, for the error of a wait that timed out.
 func (s *Session) holderOf(l *Lock) string {
 	if s.heldLock(l.name) != nil {
-		return "this session holds it itself, in this goroutine or another one (nested calls need LockAgain)"
+		return "this session holds it itself (" + ownHoldCauses + ")"
 	}
 	text := "somebody else holds it"
 	if l.behind != "" { // asking for the present holder would delay the call beyond its deadline

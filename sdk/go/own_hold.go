@@ -17,6 +17,10 @@ const (
 	checkSpacing = 5 * time.Millisecond
 )
 
+// ownHoldCauses has the likely reasons why a call waits for a hold of its own session. The client cannot tell which.
+const ownHoldCauses = "another goroutine may still be using it, an earlier call may have returned without Unlock, " +
+	"or this call is nested and needs LockAgain"
+
 // awaitDecision returns when the acquire is decided or ctx ends. Meanwhile it warns if the call waits
 // for a hold of its own session, which may be a deadlock.
 func (l *Lock) awaitDecision(ctx context.Context) {
@@ -35,7 +39,7 @@ func (l *Lock) awaitDecision(ctx context.Context) {
 		case <-timer.C:
 		}
 		if token := l.session.newlyBlocking(l, patience); token != 0 {
-			l.session.log.Warn("waiting for a lock that this process holds itself; a nested call needs LockAgain",
+			l.session.log.Warn("waiting for a lock that this process holds itself; "+ownHoldCauses,
 				"lock", l.name, "token", token)
 		}
 		timer.Reset(l.session.checkInterval())

@@ -38,6 +38,9 @@ func TestWaitForItsOwnHoldIsLogged(t *testing.T) {
 		if !log.has("holds itself", "lock=mine") {
 			t.Errorf("the lock is not named: %s", log)
 		}
+		if !log.has("another goroutine", "without Unlock", "LockAgain") {
+			t.Errorf("a likely cause is not named: %s", log)
+		}
 		if got, want := fmt.Sprintf("%v %+v", held, held.session), fmt.Sprintf(`lock "mine" session %x`, held.session.id); got != want {
 			t.Errorf("printed as %s", got)
 		}

@@ -21,7 +21,7 @@ func fenceWrite(r reader, s section) {
 
 	// To the database, this is a later holder that has written before the program does.
 	r.terminal(`psql -c "BEGIN; SELECT raftlock_fence('report', 9007199254740992); COMMIT"`).exits(0)
-	r.start(e).exits(1, "somebody else has had the lock$")
+	r.start(e).exits(1, "the token is stale$")
 	r.terminal(`psql --no-psqlrc -At -c "SELECT line FROM reports"`).exits(0, `\Aall is well\n\z`)
 }
 

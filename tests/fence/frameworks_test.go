@@ -65,7 +65,7 @@ func (p *project) useDjango(settings string) []string {
 func followDjangoWithTwoDatabases(p *project) {
 	p.useDjango("two_databases")
 	p.installs(django + "migrate;" + django + "migrate --database reports")
-	p.writesUntilStale(p.pg, djangoAddsLine, "1", "RuntimeError: "+somebodyElse)
+	p.writesUntilStale(p.pg, djangoAddsLine, "1", "RuntimeError: "+staleToken)
 	p.refusesAtOnce(strings.Replace(djangoAddsLine, "report.add_line", "from django.db import transaction; "+
 		"transaction.atomic('reports')(report.add_line)", 1), "durable atomic block cannot be nested")
 }
@@ -75,13 +75,13 @@ func followDjango(p *project) {
 	p.installs(django + "migrate")
 
 	const run = djangoAddsLine
-	p.writesUntilStale(p.pg, run, "1", "RuntimeError: "+somebodyElse)
-	p.writesUntilStale(p.pg, "BINDING=server "+run, "2", "RuntimeError: "+somebodyElse)
+	p.writesUntilStale(p.pg, run, "1", "RuntimeError: "+staleToken)
+	p.writesUntilStale(p.pg, "BINDING=server "+run, "2", "RuntimeError: "+staleToken)
 	const caller = `"$PYTHON" callers.py `
 	p.refusesAtOnce(caller+"view", "durable atomic block cannot be nested")
 	p.refusesAtOnce(caller+"no-autocommit", "needs autocommit")
 	p.succeeds(caller + "test-case")
-	p.writesUntilStale(p.pg, caller+"marked-views", "6", "RuntimeError: "+somebodyElse)
+	p.writesUntilStale(p.pg, caller+"marked-views", "6", "RuntimeError: "+staleToken)
 	p.writeChanged("report.py", code[1], "transaction.atomic(db), ", "")
 	p.fails(run, "protects nothing outside a transaction")
 	p.fails("BINDING=server "+run, noFence)
@@ -114,7 +114,7 @@ func followSQLAlchemy(p *project) {
 	p.refusesAtOnce(caller+"in-the-connections-transaction", "RuntimeError: commit before")
 	p.refusesAtOnce(caller+"flask-after-a-query", "RuntimeError: commit before")
 	for i, session := range []string{"after-a-commit", "scoped", "binds", "flask"} {
-		p.writesUntilStale(p.pg, caller+session, strconv.Itoa(2*(i+1)), "RuntimeError: "+somebodyElse)
+		p.writesUntilStale(p.pg, caller+session, strconv.Itoa(2*(i+1)), "RuntimeError: "+staleToken)
 	}
 	p.writeChanged("report.py", code[2], "session.add(", "session.commit(); session.add(")
 	p.fails(caller+"after-a-commit", "closed transaction")
@@ -131,7 +131,7 @@ func followPgx(p *project) {
 	p.installsInMySQL("cp table.sql fence.sql\n" + code[0] + "mv migrations/0000{2,1}_fence.sql; cp procedure.sql fence.sql\n" + code[0] +
 		`./app mysql "app@unix($MYSQL_SOCKET)/shop?parseTime=true"`)
 
-	p.writesUntilStale(p.pg, "./app", "1", somebodyElse)
+	p.writesUntilStale(p.pg, "./app", "1", staleToken)
 	p.writeChanged("report.go", code[1], "tx.Exec", "pool.Exec")
 	p.fails(build+"./app", noFence)
 }
@@ -151,7 +151,7 @@ func followSpring(p *project) {
 	p.installsInMySQL("for part in table procedure; do cp $part.sql fence.sql\n" + code[0] + "mv fence-changelog.sql $part.sql; done\n" +
 		`java App "$JDBC_URL" table.sql procedure.sql`)
 
-	p.writesUntilStale(p.pg, run, "1", somebodyElse)
+	p.writesUntilStale(p.pg, run, "1", staleToken)
 	p.refusesAtOnce("java -DinTransaction=true App "+url, "commit before you call")
 	p.writeChanged("Reports.java", code[1], "transactions.executeWithoutResult(status -> write(lock.token(), line))", "write(lock.token(), line)")
 	p.fails(build+run, noFence)

@@ -71,7 +71,7 @@ func followJDBC(p *project) {
 	p.useJava(p.mariaDBDriver()...)
 	p.installsInMySQL(blocks(p.t, reference, "MySQL and MariaDB", 1)[0])
 	p.write("Report.java", blocks(p.t, recipes, "JDBC with MariaDB", 1)[0])
-	p.writesUntilStale(p.maria, "java Report.java", "1", somebodyElse)
+	p.writesUntilStale(p.maria, "java Report.java", "1", staleToken)
 }
 
 // mariaDBDriver returns the driver's files. It needs JNA for a Unix socket.
@@ -90,5 +90,5 @@ func followIORedis(p *project) {
 	p.useNode("ioredis@5.8.2")
 	p.succeeds(blocks(p.t, reference, "Redis and Valkey", 1)[0])
 	p.write("report.mjs", blocks(p.t, recipes, "ioredis", 1)[0])
-	p.writesUntilStale(keys, "node report.mjs", "1", "Error: "+somebodyElse)
+	p.writesUntilStale(keys, "node report.mjs", "1", "Error: "+staleToken)
 }

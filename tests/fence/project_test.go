@@ -115,8 +115,8 @@ func (p *project) fails(script, message string) {
 }
 
 const (
-	somebodyElse = "somebody else has had the lock"
-	noFence      = `INSERT on "reports" has no fence`
+	staleToken = "the token is stale"
+	noFence    = `INSERT on "reports" has no fence`
 )
 
 // writesUntilStale expects that a program writes its lines, and that after a higher token it fails and writes nothing.

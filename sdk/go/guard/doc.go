@@ -13,7 +13,7 @@
 //	err = g.Do(ctx, "nightly-report", token, func(ctx context.Context) error {
 //		return write(ctx, report)
 //	})
-//	if errors.Is(err, guard.ErrStale) { ... } // somebody else has held the lock since
+//	if errors.Is(err, guard.ErrStale) { ... } // the guard has seen a higher token
 //
 // Use one resource for one lock: tokens of different locks cannot be compared.
 //

@@ -87,7 +87,9 @@ function explainWait(session: Session, name: string, own: OwnHolds, permits: num
       if (looksAtTrouble === LOOKS + 1)
         session.warnings.emit('waiting', `still waiting for "${name}": ${session.trouble}`);
     } else if (hold && looksAtHold >= LOOKS && own.shouldWarn()) {
-      const advice = 'Locks are not reentrant: if the holder awaits this call, it waits for ever';
+      const advice =
+        'Other work may still be using it, an earlier call may have returned without releasing it, ' +
+        'or the holder awaits this call, which then waits for ever: locks are not reentrant';
       session.warnings.emit(
         'own hold',
         `still waiting for "${name}", which this process holds itself with token ${hold.token}. ${advice}`,

@@ -24,6 +24,8 @@ def test_a_wait_for_its_own_hold_is_logged(caplog):
         c.lock("mine")
         [said] = warnings_of(c, caplog, "mine", 2)
         assert "'mine', which this thread holds itself" in said
+        assert "without releasing it" in said
+        assert "reentrant=True" in said
         assert warnings_of(c, caplog, "mine", 60) == []
 
 

@@ -17,7 +17,7 @@
 //
 // A refused call never reaches the handler. These are the codes:
 //
-//	FailedPrecondition  the token is stale: somebody else has held the lock since, so the client must stop
+//	FailedPrecondition  the token is stale: the guard has seen a higher one, so the client must stop
 //	InvalidArgument     the call has no token, or not a positive integer, or the resource's name is not allowed
 //	Unavailable         the guard cannot check the token: its file failed, it was closed, or it is full
 //

@@ -13,7 +13,7 @@
 // A refused request never reaches the handler. These are the answers:
 //
 //	400  the token is not a positive integer, or there are several, or the resource's name is not allowed
-//	412  the token is stale: somebody else has held the lock since, so the client must stop
+//	412  the token is stale: the guard has seen a higher one, so the client must stop
 //	428  the request has no token
 //	503  the guard cannot check the token: its file failed, it was closed, or it is full
 //

@@ -14,7 +14,7 @@
 //	...
 //	defer tx.Rollback()
 //	if err := sqlguard.Check(ctx, tx, "nightly-report", token); err != nil {
-//		return err // guard.ErrStale: somebody else has held the lock since
+//		return err // guard.ErrStale: the guard has seen a higher token
 //	}
 //	... // write with tx
 //	return tx.Commit()

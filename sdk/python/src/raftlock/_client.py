@@ -95,7 +95,10 @@ def _own_holder(session: Session, wanted: Lock) -> str:
         hold = session.core.locking.held_by(caller, wanted.name)
     if hold is None:
         return f"another {kind} of this client"
-    return f"this client itself, in this {kind} (lock takes it again with reentrant=True)"
+    return (
+        f"this client itself, in this {kind} (an earlier call may have returned without releasing it,"
+        " or this call is nested and needs reentrant=True)"
+    )
 
 
 class Client(Calls):

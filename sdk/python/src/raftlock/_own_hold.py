@@ -53,7 +53,10 @@ def _owner(hold: Hold) -> object:
 def _warn(hold: Hold, caller: object, long: bool) -> None:
     owner, kind = _owner(hold), "thread" if isinstance(caller, threading.Thread) else "task"
     if owner is caller:
-        who = f"this {kind} holds itself; release the earlier handle, or pass reentrant=True"
+        who = (
+            f"this {kind} holds itself; an earlier call may have returned without releasing it,"
+            " or this call is nested and needs reentrant=True"
+        )
     elif not long:
         return
     elif _has_ended(owner):

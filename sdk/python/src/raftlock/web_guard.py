@@ -12,7 +12,7 @@ The client sends the token of its lock with each write:
 A refused request never reaches the application. These are the answers:
 
     400  the token is not a positive number, or there are several
-    412  the token is stale: somebody else has held the lock since, so the client must stop
+    412  the token is stale: the guard has seen a higher one, so the client must stop
     428  the request has no token
     503  the token cannot be checked: the guard's file failed, or the guard was closed
 

@@ -251,7 +251,8 @@ public final class Client implements AutoCloseable {
           lookedAtQueue = true;
           if (lock.waitsForItself()) {
             String text =
-                "this thread waits for {0}, which it holds. Only Client.mutex is reentrant";
+                "this thread waits for {0}, which it holds. An earlier call may have returned"
+                    + " without closing it, or this call is nested and needs Client.mutex";
             Session.LOG.log(Level.WARNING, text, lock);
           }
         }
