@@ -5,7 +5,8 @@ info:
   description: |
     Locks as JSON over HTTP/1.1, on the agent's Unix socket and at its `--http` address.
     Callers with the same owner share its locks, and nothing renews a lock for you.
-    [The manual](json.md) has examples, and the other spellings that the agent accepts.
+    [The manual](json.md) has examples.
+    Bodies are UTF-8 or UTF-16, with an optional byte-order mark. The agent also accepts spellings whose meaning is clear, such as `"requestId"`, `"version":"7"` and `"ttl":"5 minutes"`.
     Later versions may add fields to answers, and values to their enums.
   license: {name: MIT, identifier: MIT}
 servers:
@@ -174,7 +175,14 @@ paths:
           description: |
             Server-sent events: `taken` for each held lock, then `current`, then each change once, in order.
             The schema is that of each event's `data`. With `Accept: text/event-stream`, a temporary error
-            is [an event named `refused`](json.md#events).
+            (429, 503 or 504) has status 200 and one final event, because browsers reconnect only after that status.
+            Listen for it with `addEventListener("refused", ...)`:
+
+            ```text
+            retry: 1000
+            event: refused
+            data: {"what":"refused","success":false,"error":{"reason":"NO_QUORUM","message":"...","applied":"no"}}
+            ```
           content:
             text/event-stream:
               schema: {$ref: "#/components/schemas/Event"}
@@ -479,6 +487,7 @@ components:
             pid: {type: integer, description: "With `people=true`, the id of the process that opened the holder's session, as its agent sees it. Absent if unknown."}
             waits_for: {type: string, description: "With `people=true`, a lock that this holder waits for."}
             waits_for_owner: {type: string, description: The holder of `waits_for`.}
+            permits: {type: integer, description: "How many permits this holder has asked for. Absent for another tenant's holder, and under a leader that runs 0.13.0 or older."}
             user: {$ref: "#/components/schemas/User"}
     Waiter:
       type: object

@@ -78,7 +78,8 @@ func TestLimitsPageIsTheCode(t *testing.T) {
 		"logins at the tenants":                                              count("internal/undecided/gate.go", "loginsMax") + ", or a quarter",
 	}
 	_, limits, _ := strings.Cut(read(t, limitsPage), "\n## Locks\n") // the table above that has measurements
-	page := rows(limits)
+	_, handshakes, _ := strings.Cut(read(t, "link/README.md"), "\n## Limits on handshakes\n")
+	page := append(rows(limits), rows(handshakes)...)
 	for name, number := range want {
 		found, whole := false, regexp.MustCompile(`^`+regexp.QuoteMeta(number)+`[,.:;]?( |$)`)
 		for _, row := range page {
