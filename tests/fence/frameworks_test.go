@@ -113,7 +113,7 @@ func followSQLAlchemy(p *project) {
 	p.refusesAtOnce(caller+"after-a-query", "RuntimeError: commit before")
 	p.refusesAtOnce(caller+"in-the-connections-transaction", "RuntimeError: commit before")
 	p.refusesAtOnce(caller+"flask-after-a-query", "RuntimeError: commit before")
-	for i, session := range []string{"after-a-commit", "scoped", "binds", "flask"} {
+	for i, session := range []string{"after-a-commit", "scoped", "binds", "replica", "flask"} {
 		p.writesUntilStale(p.pg, caller+session, strconv.Itoa(2*(i+1)), "RuntimeError: "+staleToken)
 	}
 	p.writeChanged("report.py", code[2], "session.add(", "session.commit(); session.add(")

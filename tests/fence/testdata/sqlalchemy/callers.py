@@ -7,10 +7,17 @@ from flask import Flask
 from flask_sqlalchemy import SQLAlchemy
 from models import Base, Report, engine
 from report import add_lines
-from sqlalchemy import create_engine, select
+from sqlalchemy import Engine, Select, create_engine, select
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
 OTHER_DATABASE = "postgresql+psycopg:///other"
+
+
+class RoutingSession(Session):
+    """Sends reads to a replica, for which the other database stands in."""
+
+    def get_bind(self, mapper: object = None, clause: object = None) -> Engine:  # type: ignore[override]
+        return create_engine(OTHER_DATABASE) if isinstance(clause, Select) else engine
 
 
 def flask_session() -> scoped_session[Session]:
@@ -37,6 +44,8 @@ with engine.connect() as connection:
             session = scoped_session(sessionmaker(engine))
         case "binds":
             session = Session(create_engine(OTHER_DATABASE), binds={Report: engine})
+        case "replica":
+            session = RoutingSession()
         case "flask":
             session = flask_session()
         case "flask-after-a-query":
