@@ -104,7 +104,9 @@ func certificateCredential(files []string, cfg Config) (*credential, error) {
 		}
 		chain = append(chain, c)
 	}
-	if err := verify(chain, time.Time{}); err != nil {
+	// A CA that was valid only at other times is refused, so that a reload keeps the one that works.
+	err = verifyAt(chain, chain[0].NotBefore)
+	if err != nil && verifyAt(chain, time.Now()) != nil && verifyAt(chain, chain[0].NotAfter) != nil {
 		return nil, fmt.Errorf("--tls-cert: other agents would refuse this certificate: %s, checked against %s: %w",
 			cfg.Cert, cfg.CA, err)
 	}

@@ -61,7 +61,6 @@ func TestChainExpires(t *testing.T) {
 		{"a late twin has come", []days{{0, 50}, {60, 365}}, days{}, 61, 100, ""},
 		{"a root was renewed within the own certificate's time", []days{{10, 60}}, days{}, 20, 60, ""},
 		{"an intermediate was", []days{{0, 365}}, days{10, 60}, 20, 60, ""},
-		{"a renewed root is not valid yet", []days{{10, 60}}, days{}, 5, 60, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -105,5 +104,35 @@ func TestChainExpires(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// The agent's own certificate is valid from day 0 to day 100, and its CA was renewed for days 10 to 60.
+func TestRenewedCAIsLoadedOnlyWhileItIsValid(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start, root := time.Now(), newAuthority(t).validFor(t, "root", 10, 60, nil)
+		cfg := root.with(t, agentName, 100*day)
+		write(t, cfg.CA, root.pem())
+		for _, today := range []time.Duration{5, 20, 61} {
+			time.Sleep(time.Until(start.Add(today * day)))
+			if _, err := Open(cfg); (err == nil) != (today == 20) {
+				t.Errorf("on day %d, the load ends with %v", today, err)
+			}
+		}
+	})
+}
+
+// Some tools put the root into the file of the certificate too. Renewing it there would not help.
+func TestExpiringRootIsNamedInItsOwnFile(t *testing.T) {
+	root := newAuthority(t).validFor(t, "root", -1, 1, nil)
+	cfg := root.with(t, agentName, 100*day)
+	leaf, err := os.ReadFile(cfg.Cert)
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, cfg.Cert, string(leaf)+root.pem())
+	write(t, cfg.CA, root.pem())
+	if got := open(t, cfg).ExpiringCA(); !strings.HasPrefix(got, "--tls-ca ") {
+		t.Errorf("the warning is %q", got)
 	}
 }

@@ -38,7 +38,7 @@ func (g *Guard) nameOf(own *credential, c *x509.Certificate) string {
 	switch {
 	case c == own.chain[0]:
 		return fmt.Sprintf("--tls-cert %s: the certificate", g.config.Cert)
-	case slices.Contains(own.chain, c):
+	case slices.Contains(own.chain, c) && !slices.ContainsFunc(own.roots, c.Equal): // a root counts only in --tls-ca
 		return fmt.Sprintf("--tls-cert %s: the CA %q in it", g.config.Cert, c.Subject)
 	}
 	return fmt.Sprintf("--tls-ca %s: the CA %q", g.config.CA, c.Subject)
