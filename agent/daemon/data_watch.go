@@ -72,6 +72,8 @@ func (w *dataWatch) checkAndMark() error {
 			"or see docs/operate.md#the-data-directory-was-deleted-or-moved-away", w.opt.DataDir, strings.Join(gone, ", "), hraft.ErrGone)
 	case fault == nil:
 		w.unmark()
+	case errors.Is(fault, fs.ErrPermission) && w.systemdRepairs(w.data.path):
+		return nil
 	}
 	return fault
 }

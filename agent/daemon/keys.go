@@ -84,14 +84,14 @@ func (d *Daemon) warnOfExpiry(end time.Time, attribute, name string) {
 	}
 }
 
-// certificateRefused says why other agents refuse this agent's new connections, if the dates of its certificate or
+// certificateRefused says why new connections with other agents fail, if the dates of its certificate or
 // its CA are the cause. A sole voter that knows no other agent needs no connection.
 func (d *Daemon) certificateRefused() error {
 	err := d.trust.CheckValidity()
 	if err == nil || len(d.agent.Raft().Servers()) == 1 && len(d.pool.All()) <= 1 {
 		return nil
 	}
-	return fmt.Errorf("other agents refuse this agent's new connections: %w", err)
+	return fmt.Errorf("new connections with other agents fail: %w", err)
 }
 
 // certificateProblem is certificateRefused for the status.

@@ -67,7 +67,11 @@ func (w *ownerWatch) checkAuditLog() error {
 		return nil
 	}
 	var fault error
-	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		fault = fmt.Errorf("%s is a directory: move it away, or name a file", path)
+	} else if err := unix.Access(path, unix.W_OK); errors.Is(err, unix.EROFS) {
+		fault = fmt.Errorf("%s: %w: make it writable, or name another file", path, err)
+	} else if !errors.Is(err, fs.ErrNotExist) {
 		fault = hraft.CheckAccess(path, unix.R_OK|unix.W_OK)
 	} else if _, fault = os.Stat(filepath.Dir(path)); fault == nil {
 		fault = hraft.CheckAccess(filepath.Dir(path), unix.W_OK|unix.X_OK)
@@ -79,14 +83,14 @@ func (w *ownerWatch) checkAuditLog() error {
 }
 
 // systemdRepairs reports whether systemd will give path to the agent's user before the next start. It does that for all
-// of a unit's own directory, but only if that directory itself is missing or has another owner.
-func (w *ownerWatch) systemdRepairs(path string) bool {
-	return slices.ContainsFunc(w.opt.UnitDirectories, func(dir string) bool {
+// of a unit's own directory, but only if that directory itself is missing or has another owner or group.
+func (d *Daemon) systemdRepairs(path string) bool {
+	return slices.ContainsFunc(d.opt.UnitDirectories, func(dir string) bool {
 		if below, err := filepath.Rel(dir, path); err != nil || !filepath.IsLocal(below) {
 			return false
 		}
 		info, err := os.Stat(dir)
-		return err != nil || int(ownerOf(info)) != os.Geteuid()
+		return err != nil || int(ownerOf(info)) != os.Geteuid() || int(info.Sys().(*syscall.Stat_t).Gid) != os.Getegid()
 	})
 }
 

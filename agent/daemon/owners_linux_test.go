@@ -82,6 +82,8 @@ func TestOwnerWatchAgreesWithAStart(t *testing.T) {
 		{change: "chown 0 data", unit: "data"},
 		{change: "install -m 644 /dev/null logs/audit", want: "/logs/audit: permission denied"},
 		{change: "install -m 644 /dev/null logs/audit", unit: "logs", want: "/logs/audit: permission denied"},
+		{change: "install -m 644 /dev/null logs/audit; chgrp 4 logs", unit: "logs"},
+		{change: "rm logs/audit; install -d -o 4242 logs/audit", want: "/logs/audit is a directory"},
 		{change: "rm logs/audit"},
 		{change: "rm logs/audit; chown 0 logs", want: "/logs: permission denied"},
 		{change: "rm -r logs", want: "/logs: no such file"},

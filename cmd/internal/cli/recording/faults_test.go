@@ -17,7 +17,7 @@ type fault string
 const (
 	dataDeleted        fault = "the data directory /data was deleted or moved away"
 	addressLost        fault = "this host no longer has the address 10.0.0.1"
-	certificateExpired fault = "other agents refuse this agent's new connections: the certificate expired at noon"
+	certificateExpired fault = "new connections with other agents fail: the certificate expired at noon"
 	restartFails       fault = "with these files a restart would fail, so correct them first: /policy"
 )
 
