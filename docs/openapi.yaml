@@ -487,7 +487,7 @@ components:
             pid: {type: integer, description: "With `people=true`, the id of the process that opened the holder's session, as its agent sees it. Absent if unknown."}
             waits_for: {type: string, description: "With `people=true`, a lock that this holder waits for."}
             waits_for_owner: {type: string, description: The holder of `waits_for`.}
-            permits: {type: integer, description: "How many permits this holder has asked for. Absent for another tenant's holder, and under a leader that runs 0.13.0 or older."}
+            permits: {type: integer, description: "How many permits this holder has asked for. Absent for another tenant's holder, and if the leader or this agent runs 0.13.0 or older."}
             user: {$ref: "#/components/schemas/User"}
     Waiter:
       type: object
