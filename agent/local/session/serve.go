@@ -34,6 +34,7 @@ func (h *Host) Serve(ctx context.Context, st Stream, peer Peer) error {
 		peer.Release()
 		return err
 	}
+	str.pid = peer.Process().GetPid()
 	at, err := h.attach(first, str, peer)
 	if err != nil {
 		if no := (*refusal)(nil); errors.As(err, &no) {

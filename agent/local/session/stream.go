@@ -85,7 +85,7 @@ type stream struct {
 	// peer has the process's credentials from when this stream connected. Its uid may have changed
 	// since it opened the session.
 	peer  Peer
-	pid   int32 // of peer, whose Process allocates
+	pid   int32 // of peer, whose Process allocates; set before the stream is attached
 	count func(bytes int)
 	// listBytes is the memory charged for a partly received lock list. The Host's mutex guards it.
 	listBytes int
@@ -99,7 +99,7 @@ type stream struct {
 }
 
 func newStream(s Stream, p Peer) *stream {
-	str := &stream{Stream: s, peer: p, pid: p.Process().GetPid(), count: func(int) {}, ready: make(chan struct{}, 1)}
+	str := &stream{Stream: s, peer: p, count: func(int) {}, ready: make(chan struct{}, 1)}
 	if counted, ok := s.(CountedStream); ok {
 		str.count = counted.CountMemory
 	}
