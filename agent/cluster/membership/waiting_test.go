@@ -2,6 +2,7 @@ package membership
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,4 +45,15 @@ func TestWaitingIsLogged(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		lines(before, "seen=")
 	})
+}
+
+// A forgotten agent of a former cluster is in the view, and does not answer.
+func TestStrayAgentThatHoldsUpAFoundingIsNamed(t *testing.T) {
+	m := newMemory()
+	m.view = []Member{{Name: "stray", Address: "at-stray", ServerID: "s9", ClusterID: "c9"}}
+	b := mustNew(t, m.config())
+	b.findCluster(t.Context(), b.readView())
+	if s := b.Status(); s.ClusterID != "" || !slices.Contains(s.Of, "stray") {
+		t.Errorf("the agent is in cluster %q, and says %q %q", s.ClusterID, s.Doing, s.Of)
+	}
 }
