@@ -46,6 +46,16 @@ func (l *Limiter) send(n int, identity, command string, pid int32) {
 	}
 }
 
+// counted returns how many programs are counted for an identity.
+func (l *Limiter) counted(identity string) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c := l.of[identity].census; c != nil {
+		return len(c.programs)
+	}
+	return 0
+}
+
 const refusedCurl = "user=a limit=1 refused_command=curl requests_in_next_second="
 
 func TestRefusalNamesTheBusiestProgram(t *testing.T) {
@@ -86,7 +96,7 @@ func TestOneLineAMinuteForEachUser(t *testing.T) {
 		log.want(t, "user=b limit=1 refused_command=job requests_in_next_second=0")
 		for range 58 {
 			l.send(3, "a", "curl", 5)
-			if l.of["a"].census != nil {
+			if l.counted("a") != 0 {
 				t.Fatal("requests are counted although no line is due")
 			}
 			log.want(t)
@@ -117,7 +127,7 @@ func TestBusiestIsFoundAmongManyPrograms(t *testing.T) {
 			l.send(1, "a", "busy", 7)
 			l.send(2, "a", fmt.Sprint("late", i), 8)
 		}
-		if n := len(l.of["a"].census.programs); n != 16 {
+		if n := l.counted("a"); n != 16 {
 			t.Errorf("%d programs are counted, want 16", n)
 		}
 		log.want(t, refusedCurl+"500 busiest_command=busy busiest_pid=7 busiest_requests=100")
