@@ -47,7 +47,7 @@ func TestPage(t *testing.T) {
 	s.write("myapp/web.yaml", strings.Replace(label[0], "metadata:\n  name: web\n", kustomize[2], 1))
 	s.write("myapp/kustomization.yaml", strings.Replace(kustomize[1], "<PIN>", s.sh(kustomize[0]), 1))
 	s.sh(kustomize[3])
-	s.sh("kubectl -n shop get deployment web -o jsonpath={..initContainers..image} | grep -x raftlock:0.14.0")
+	s.sh("kubectl -n shop get deployment web -o jsonpath={..initContainers..image} | grep -x raftlock:0.15.0")
 	check()
 	if secrets := s.sh("kubectl -n shop get secrets -o name"); secrets != "" {
 		t.Errorf("the tenant's namespace has %s", secrets)
@@ -241,7 +241,7 @@ func TestUpgradeOfTheChart(t *testing.T) {
 	before := s.sh(key)
 
 	s.follow("upgrade.md", "In Kubernetes")
-	s.until(`k run probe --image none --labels raftlock.dev/sidecar=true --dry-run=server -o yaml | grep raftlock:0.14.0`)
+	s.until(`k run probe --image none --labels raftlock.dev/sidecar=true --dry-run=server -o yaml | grep raftlock:0.15.0`)
 	s.sh("k scale deployment worker --replicas 3")
 	s.noLockWasLost()
 	s.wantRoles(s.namespace, "forwarder", "forwarder", "forwarder")
