@@ -2,7 +2,9 @@ package structure
 
 import (
 	"os"
+	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -42,13 +44,15 @@ var releasedLinks = map[string]string{
 	"limits.md":             "",
 	"metrics.md":            "dashboard-and-alerts jobs-that-hang-or-do-not-run",
 	"monitoring.md":         "jobs-that-hang-or-do-not-run",
+	"network.md":            "detours",
 	"openapi.yaml":          "",
 	"operate.md": `a-first-start disks-and-data locks-and-requests no-leader-no-quorum-a-voter-missing when-something-fails
-		data-that-cannot-be-used a-majority-elects-no-leader permission-denied-on-the-socket`,
+		data-that-cannot-be-used a-majority-elects-no-leader permission-denied-on-the-socket a-voter-is-missing
+		an-outdated-copy-of-the-only-voter keys-and-certificates the-data-directory-was-deleted-or-moved-away`,
 	"placement.md":       "spread-the-voters-over-machines",
 	"plain-locks.md":     "",
 	"protocol.md":        "",
-	"recover.md":         "data-that-cannot-be-used if-the-recovery-was-a-mistake when-the-majority-is-lost",
+	"recover.md":         "data-that-cannot-be-used if-the-recovery-was-a-mistake when-the-majority-is-lost every-disk-is-lost no-agent-survives",
 	"reference-cli.md":   "",
 	"regions.md":         "where-to-put-the-voters",
 	"schedulers.md":      "choose-the-minimum-time",
@@ -72,6 +76,26 @@ func TestReleasedLinksStillWork(t *testing.T) {
 		for anchor := range strings.FieldsSeq(wanted) {
 			if !slices.Contains(anchors(t, page), anchor) {
 				t.Errorf("a release links to docs/%s#%s, which has no such heading", name, anchor)
+			}
+		}
+	}
+}
+
+// linkToHeading matches a link to a heading of the manual, in a file that is not Markdown.
+var linkToHeading = regexp.MustCompile(`([a-z-]+\.md)#([a-z0-9-]+)`)
+
+func TestLinksOfThisVersionAreListed(t *testing.T) {
+	for _, file := range mustFiles(t) {
+		if path.Ext(file) == ".md" || strings.HasSuffix(file, "_test.go") || strings.HasPrefix(file, "tests/") {
+			continue
+		}
+		text, err := os.ReadFile(filepath.Join(root, file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range linkToHeading.FindAllStringSubmatch(string(text), -1) {
+			if !slices.Contains(strings.Fields(releasedLinks[m[1]]), m[2]) {
+				t.Errorf("%s links to %s: add it to releasedLinks, because the heading must stay once this version is released", file, m[0])
 			}
 		}
 	}
