@@ -78,7 +78,7 @@ PYTHON_ENVS ?= python python-oldest
 python-test: python-venv python-oldest programs ## clients: run only the Python SDK's tests, also with its oldest dependencies
 	failed=0; for env in $(PYTHON_ENVS:%=$(BIN)/%); do $$env/$(PYTEST) || failed=1; done; exit $$failed
 
-PYTHON_USERS := examples site tests/conformance tests/contract tests/fence tests/impatient tests/leaks
+PYTHON_USERS := examples site tests/conformance tests/contract tests/docs tests/fence tests/impatient tests/leaks
 
 # The stubs that examples/grpc imports. They do not pass mypy --strict themselves.
 GRPC_STUBS := $(BIN)/grpc-stubs
