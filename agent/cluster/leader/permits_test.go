@@ -2,9 +2,6 @@ package leader
 
 import (
 	"fmt"
-	"log/slog"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -12,41 +9,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// warnings collects the lines of a log that are about permits.
-type warnings struct {
-	mu    sync.Mutex
-	lines []string
-}
-
-func (w *warnings) Write(line []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if _, rest, ok := strings.Cut(string(line), `level=WARN msg="callers disagree on the number of permits`); ok {
-		w.lines = append(w.lines, strings.TrimSpace(rest[strings.Index(rest, "lock="):]))
-	}
-	return len(line), nil
-}
-
-// want checks the attributes of the lines since its last call.
-func (w *warnings) want(t *testing.T, lines ...string) {
-	t.Helper()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if fmt.Sprint(w.lines) != fmt.Sprint(lines) {
-		t.Errorf("got the warnings %q, want %q", w.lines, lines)
-	}
-	w.lines = nil
-}
-
-func withWarnings(t *testing.T, f func(*testing.T, *sidecar, *warnings)) {
-	withTenants(t, func(t *testing.T, v *voter) {
-		w := &warnings{}
-		v.stop()
-		v.logger = slog.New(slog.NewTextHandler(w, nil))
-		v.start()
-		f(t, v.host("h"), w)
-	})
-}
+const permitsWarning = "callers disagree on the number of permits"
 
 func permitTerms(permits uint32) *command.Terms {
 	return &command.Terms{Mode: command.Mode_MODE_PERMIT, Permits: permits}
@@ -72,7 +35,8 @@ func (s *sidecar) takePermit(lock string, pid int32, permits uint32) (*session, 
 }
 
 func TestOtherPermitsAreGrantedWithAWarning(t *testing.T) {
-	withWarnings(t, func(t *testing.T, host *sidecar, log *warnings) {
+	withWarnings(t, permitsWarning, func(t *testing.T, v *voter, log *warnings) {
+		host := v.host("h")
 		host.takePermit("x", 11, 1)
 		if _, got := host.takePermit("x", 12, 8); got.State != command.Standing_STATE_HELD {
 			t.Errorf("got %v, want a permit", got)
@@ -96,7 +60,8 @@ func TestOtherPermitsAreGrantedWithAWarning(t *testing.T) {
 }
 
 func TestLowestPermitIsComparedWithAnotherHolder(t *testing.T) {
-	withWarnings(t, func(t *testing.T, host *sidecar, log *warnings) {
+	withWarnings(t, permitsWarning, func(t *testing.T, v *voter, log *warnings) {
+		host := v.host("h")
 		first, hold := host.takePermit("x", 11, 3)
 		host.takePermit("x", 12, 3)
 		host.ok(first.release(hold))
@@ -106,7 +71,8 @@ func TestLowestPermitIsComparedWithAnotherHolder(t *testing.T) {
 }
 
 func TestNoWarningWithoutOtherPermits(t *testing.T) {
-	withWarnings(t, func(t *testing.T, host *sidecar, log *warnings) {
+	withWarnings(t, permitsWarning, func(t *testing.T, v *voter, log *warnings) {
+		host := v.host("h")
 		for pid := range int32(3) {
 			host.takePermit("same", 11+pid, 2)
 		}
