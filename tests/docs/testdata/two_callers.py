@@ -1,7 +1,7 @@
 """Runs an example of docs/protect.md in two callers, each of which adds 1, and prints the sum.
 
-The first caller commits only when the second has read the number, or waits for the lock. So an example that can lose
-an update does lose it.
+The first caller commits only when the second has read the number, or waits for the lock. So an example
+that can lose an update does lose it.
 """
 
 import concurrent.futures
