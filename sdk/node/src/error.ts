@@ -13,6 +13,19 @@ export class RaftLockError extends Error {
   }
 }
 
+// A process can have several copies of this class: Next.js puts one into each bundle, while one client serves them all.
+// So instanceof looks for a mark that all copies share. Other versions rely on its key, which must never change.
+const MARK = Symbol.for('raftlock.RaftLockError');
+Object.defineProperty(RaftLockError.prototype, MARK, { value: true });
+Object.defineProperty(RaftLockError, Symbol.hasInstance, {
+  value(this: unknown, value: unknown): boolean {
+    if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
+    // Subclasses inherit this method, and must not match every RaftLockError.
+    if (this !== RaftLockError || typeof value !== 'object' || value === null) return false;
+    return MARK in (Object.getPrototypeOf(value) ?? {});
+  },
+});
+
 /**
  * Remembers the stack of the application's call, for an error that a timer or the socket finds later.
  *
