@@ -70,7 +70,7 @@ async function runTerm({ work, stop, closing, works, warnings }: Election, lock:
   const term = async () => {
     const began = monotonic();
     try {
-      if (!lock.signal.aborted) await work(lock);
+      if (!lock.signal.aborted) warnings.checkResult(lock.name, await work(lock));
       wasShort = monotonic() - began < SHORT_TERM_MS && !lock.signal.aborted;
     } catch (error) {
       const wasOver = !lock.valid() || lock.revoked.aborted || closing.aborted;

@@ -1,3 +1,4 @@
+import { describeLazy } from './lazy.js';
 import { PATIENCE_MS, setTimeout } from './wait.js';
 
 type Kind =
@@ -26,6 +27,7 @@ const summary = ({ count, last }: HeldBack): string => (count > 1 ? `${last} (an
 export class Warnings {
   readonly #heldBack = new Map<Kind, HeldBack>();
   readonly #wrongUnits = new Set<string>();
+  #warnedOfLazy = false;
 
   emit(kind: Kind, message: string): void {
     const others = this.#heldBack.get(kind);
@@ -57,6 +59,15 @@ export class Warnings {
     this.#wrongUnits.add(option);
     const advice = `Its unit is milliseconds: for ${ms} s, write ${Math.round(ms * 1000)}`;
     process.emitWarning(`${option} is only ${ms} ms. ${advice}`, 'RaftLockWarning');
+  }
+
+  /** Warns of a result that runs only after the unlock. It may as well be harmless, so this warns only once. */
+  checkResult(lock: string, result: unknown): void {
+    const lazy = !this.#warnedOfLazy && describeLazy(result);
+    if (!lazy) return;
+    this.#warnedOfLazy = true;
+    const risk = 'if it does the work, that runs without the lock';
+    process.emitWarning(`lock "${lock}": the work has returned ${lazy.what}; ${risk}. ${lazy.cure}`, 'RaftLockWarning');
   }
 
   /** For calls that release: to refuse one because of its arguments would keep a lock taken. */

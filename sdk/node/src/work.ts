@@ -54,6 +54,7 @@ export class Works {
       signal.throwIfAborted();
       try {
         const result = await work(lock);
+        this.warnings.checkResult(lock.name, result);
         // Work that has used its signal may have stopped halfway.
         if (hold.watched && signal.reason?.reason === 'LOST') throw signal.reason;
         return result;

@@ -1,0 +1,25 @@
+// Recognizes results whose code runs only when somebody consumes them, which is after the unlock.
+import { types } from 'node:util';
+
+/** If the work's result is lazy, returns what it is and how to finish it. It never throws, and calls no getter. */
+export function describeLazy(result: unknown): { what: string; cure: string } | undefined {
+  try {
+    // Any question to a proxy would run the application's code.
+    if (typeof result !== 'object' || result === null || types.isProxy(result)) return undefined;
+    if (types.isGeneratorObject(result) || ('next' in result && Symbol.asyncIterator in result)) {
+      return { what: 'a generator', cure: 'Loop over it inside the work' };
+    }
+    if ('subscribe' in result && observableKeys().some((key) => key in result)) {
+      return { what: 'an Observable', cure: "Await its end inside the work, as with RxJS's lastValueFrom" };
+    }
+  } catch {
+    // The result inherits from a proxy that refuses unknown properties.
+  }
+  return undefined;
+}
+
+// Libraries mark an Observable with Symbol.observable if a polyfill has defined that, and otherwise with the string.
+function observableKeys(): PropertyKey[] {
+  const { observable } = Symbol as { observable?: symbol };
+  return observable ? [observable, '@@observable'] : ['@@observable'];
+}
