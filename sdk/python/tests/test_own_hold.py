@@ -60,3 +60,4 @@ def test_a_cell_that_is_run_twice_warns_without_any_logging_setup(agent, kind):
         limit.cancel()
         process.kill()
     assert f"which this {kind} holds itself" in said
+    assert ("they need AsyncClient" in said) == (kind == "thread")

@@ -27,9 +27,11 @@ from raftlock._errors import (
     WaitTimeout,
 )
 from raftlock._event import Event
+from raftlock._late_work import LateWork
 from raftlock._lock import GRACE, Lock, take_steps
 from raftlock._log import flush_log
 from raftlock._mutex import new_mutex, non_reentrant
+from raftlock._own_hold import own_hold_causes
 from raftlock._process import this_process
 from raftlock._proto import read_pb2
 from raftlock._proto import session_pb2 as pb
@@ -56,6 +58,7 @@ class _Sessions:
     def __init__(self) -> None:
         self.process = this_process()
         self.works: set[Work] = set()  # the managed work that runs now
+        self.late_work = LateWork()
         self.mutex = new_mutex()  # for opening a session; close does without it, for the sake of finalizers
         self.sessions: list[Session] = []
         self.closed = False
@@ -95,10 +98,7 @@ def _own_holder(session: Session, wanted: Lock) -> str:
         hold = session.core.locking.held_by(caller, wanted.name)
     if hold is None:
         return f"another {kind} of this client"
-    return (
-        f"this client itself, in this {kind} (an earlier call may have returned without releasing it,"
-        " or this call is nested and needs reentrant=True)"
-    )
+    return f"this client itself, in this {kind} ({own_hold_causes(caller)})"
 
 
 class Client(Calls):
@@ -226,6 +226,7 @@ class Client(Calls):
         same name compete with each other, even in the same thread. Only the inner call needs the
         flag. Do not use it in a thread pool whose jobs return while they hold the lock, as with
         asyncio.to_thread(client.lock, name): the next job on that thread would count as the holder.
+        Nor use it in a coroutine, where every task of the event loop would: use AsyncClient there.
 
         A signal handler should raise an exception (by sys.exit(), for example) or set a
         flag. If it raises, the call that it interrupted is undone. It should use neither

@@ -29,7 +29,18 @@ def may_defer(function: object) -> bool:
 def is_deferred(result: object) -> bool:
     """Whether the result of a call is work that has yet to run."""
     kinds = (Generator, AsyncGenerator, ContextDecorator, AsyncContextDecorator)
-    return inspect.isawaitable(result) or isinstance(result, kinds)
+    try:
+        return inspect.isawaitable(result) or isinstance(result, kinds)
+    except Exception:  # see is_instance
+        return False
+
+
+def is_instance(result: object, kinds: type | tuple[type, ...]) -> bool:
+    """Like isinstance, but False if that raises, as it can for a lazy proxy or an unusual metaclass."""
+    try:
+        return isinstance(result, kinds)
+    except Exception:
+        return False
 
 
 def _layers(function: Any, *, unwrap: bool) -> Iterator[object]:

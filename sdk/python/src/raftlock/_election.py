@@ -155,6 +155,7 @@ class Election:
             if is_deferred(result):
                 getattr(result, "close", lambda: None)()
                 raise TypeError(f"work must finish before it returns, but it returned {result!r}")
+            self._client._sessions.late_work.check(result, "lock", self._name)
         finally:
             with contextlib.suppress(RaftLockError):  # the lock is lost, or the release goes on
                 term.release()
@@ -304,7 +305,8 @@ class AsyncElection:
                     try:
                         self._work, self._term = Work(term._lock, client._sessions.works), term
                         with campaigns.term(self._work):
-                            await _lead(self._work, term, work)
+                            result = await _lead(self._work, term, work)
+                        client._sessions.late_work.check(result, "lock", self._name)
                     finally:
                         with contextlib.suppress(RaftLockError):  # the lock is lost, or the release goes on
                             await term.release()
@@ -371,10 +373,10 @@ class AsyncElection:
         return None
 
 
-async def _lead(work: Work, term: AsyncLock, function: Callable[[AsyncLock], Awaitable[object]]) -> None:
-    """Await the work of one term."""
+async def _lead(work: Work, term: AsyncLock, function: Callable[[AsyncLock], Awaitable[object]]) -> object:
+    """Await the work of one term, and return its result."""
     if work.told.is_set():
-        return
+        return None
     block = _Block(work.told)
     stopped = work.cancelled = block.cancels.stopped
     _allow_own_release(work)
@@ -382,15 +384,16 @@ async def _lead(work: Work, term: AsyncLock, function: Callable[[AsyncLock], Awa
         started = function(term)
         if not inspect.isawaitable(started):
             raise TypeError(f"work must be an async function, but it returned {started!r}")
-        await started
+        result = await started
     except BaseException as err:
         ended = block.leave(type(err))
         if not ended and (stopped() or not isinstance(err, Exception) or not excused(work, err)):
             raise
-    else:
-        block.leave(None)
-        if stopped():
-            raise asyncio.CancelledError  # the work has swallowed it
+        return None
+    block.leave(None)
+    if stopped():
+        raise asyncio.CancelledError  # the work has swallowed it
+    return result
 
 
 def _allow_own_release(work: Work) -> None:

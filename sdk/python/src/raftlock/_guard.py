@@ -18,6 +18,7 @@ from typing import Any, TypeVar, cast
 from raftlock._adapting import Caller, current_caller
 from raftlock._deferred import is_deferred
 from raftlock._errors import ForkedError, InvalidError, StaleTokenError
+from raftlock._late_work import LateWork
 from raftlock._mutex import new_mutex, non_reentrant
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -96,6 +97,7 @@ class Guard:
             raise TypeError(f"path must be a str or a path, got {path!r}")
         self._path = ":memory:" if path == ":memory:" else os.path.realpath(os.fsdecode(path))
         self._closed = False
+        self._late_work = LateWork()
         with non_reentrant(_guards_mu):
             twins = (guard._state for guard in _guards if guard._path == self._path != ":memory:")
             self._state: _State = _State(_open(self._path), next(twins, None))
@@ -121,7 +123,10 @@ class Guard:
         Raises RuntimeError if it would wait forever: in a block of this guard for the same resource,
         or if another task of this event loop is in one. Serialize tasks with an asyncio.Lock.
         """
-        return _Writing(functools.partial(self._writing, resource, token))
+        return _Writing(
+            functools.partial(self._writing, resource, token),
+            lambda result: self._late_work.check(result, "guard", resource),
+        )
 
     @contextlib.contextmanager
     def _writing(self, resource: str, token: int) -> Iterator[None]:
@@ -206,8 +211,13 @@ class Guard:
 class _Writing:
     """What Guard.writing returns. Each use checks the token again."""
 
-    def __init__(self, begin: Callable[[], contextlib.AbstractContextManager[None]]) -> None:
+    def __init__(
+        self,
+        begin: Callable[[], contextlib.AbstractContextManager[None]],
+        check_result: Callable[[object], None],
+    ) -> None:
         self._begin = begin
+        self._check_result = check_result
         self._blocks: list[contextlib.AbstractContextManager[None]] = []  # one at most: blocks are serialized
 
     def __enter__(self) -> None:
@@ -229,6 +239,7 @@ class _Writing:
                 if isinstance(result, Coroutine):
                     result.close()
                 raise TypeError(f"writing cannot guard {result!r}, which runs later; use a with block in it")
+            self._check_result(result)
             return result
 
         return cast(F, call)

@@ -34,6 +34,17 @@ def await_decision(
     return (yield waiter.decided, None if limit is None else limit - waited)
 
 
+def own_hold_causes(caller: object) -> str:
+    """Return the likely reasons why a thread or task waits for a lock that it holds."""
+    causes = (
+        "an earlier call may have returned without releasing it,"
+        " or this call is nested and needs reentrant=True"
+    )
+    if isinstance(caller, threading.Thread):
+        return f"{causes}; asyncio's tasks share threads and would all get in, so they need AsyncClient"
+    return causes
+
+
 def _in_the_way(session: Session, waiter: Hold) -> list[Hold]:
     """Return the caller's own hold of the lock, or else the oldest, in each session with the same agent."""
     found: list[Hold] = []
@@ -53,10 +64,7 @@ def _owner(hold: Hold) -> object:
 def _warn(hold: Hold, caller: object, long: bool) -> None:
     owner, kind = _owner(hold), "thread" if isinstance(caller, threading.Thread) else "task"
     if owner is caller:
-        who = (
-            f"this {kind} holds itself; an earlier call may have returned without releasing it,"
-            " or this call is nested and needs reentrant=True"
-        )
+        who = f"this {kind} holds itself; {own_hold_causes(caller)}"
     elif not long:
         return
     elif _has_ended(owner):

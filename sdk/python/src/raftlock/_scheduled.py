@@ -20,7 +20,7 @@ from raftlock._checks import check_flags, check_name
 from raftlock._client import DEFAULT_TTL, Client
 from raftlock._clock import SECOND, to_seconds
 from raftlock._core.ttls import TTL_MAX
-from raftlock._deferred import is_async, is_deferred, may_defer
+from raftlock._deferred import is_async, is_deferred, is_instance, may_defer
 from raftlock._errors import HeldError, InvalidError, LostError, RaftLockError
 from raftlock._lock import Lock
 from raftlock._log import log
@@ -140,7 +140,7 @@ def scheduled(
             with run.ending_on_error():
                 with run.work.running():
                     result = job(*args, **kwargs)
-                if is_deferred(result) or isinstance(result, concurrent.futures.Future):
+                if is_deferred(result) or is_instance(result, concurrent.futures.Future):
                     return run.follow(result)
             run.end()
             return result
@@ -244,7 +244,7 @@ class _Run:
                     work.close()  # the coroutine never started if the lock was already lost
             # Keep the lock only for coroutines, generators and futures, not for other awaitable results
             # such as database clients.
-            if isinstance(result, _WORK):
+            if is_instance(result, _WORK):
                 return self.follow(result)
         await clean_up(self.end)
         return result
