@@ -35,6 +35,7 @@ public final class Client implements AutoCloseable {
   }
 
   final Session session;
+  final LateWork lateWork = new LateWork();
   private final Duration grace;
   private final Map<Thread, Map<String, Mutex.Hold>> reentrantHolds = new ConcurrentHashMap<>();
   private Thread closer; // waits for managed work, and then closes the session
@@ -105,7 +106,10 @@ public final class Client implements AutoCloseable {
     return acquire(checked(name), options, true);
   }
 
-  /** Returns a reentrant lock. All that this client returns for one name are the same lock. */
+  /**
+   * Returns a reentrant lock. All that this client returns for one name are the same lock. It
+   * belongs to a thread, so it does not keep coroutines or reactive tasks apart.
+   */
   public Mutex mutex(String name) {
     return new Mutex(this, checked(name), reentrantHolds);
   }
@@ -252,7 +256,9 @@ public final class Client implements AutoCloseable {
           if (lock.waitsForItself()) {
             String text =
                 "this thread waits for {0}, which it holds. An earlier call may have returned"
-                    + " without closing it, or this call is nested and needs Client.mutex";
+                    + " without closing it, or this call is nested. Nested calls can use"
+                    + " Client.mutex, but not in coroutines or reactive code: their tasks share"
+                    + " threads, so a mutex would let several in. For those, see docs/reactive.md";
             Session.LOG.log(Level.WARNING, text, lock);
           }
         }

@@ -20,6 +20,9 @@ import java.util.concurrent.locks.Condition;
  *
  * <p>In the second case the client logs a warning, and outer code that still uses the lost hold
  * gets LOST. The client remembers a lost hold until its thread unlocks it.
+ *
+ * <p>Do not use it in coroutines or reactive code: all tasks that share the holder's thread would
+ * get in. See docs/reactive.md.
  */
 public final class Mutex implements java.util.concurrent.locks.Lock {
   /** A timeout below this is raised for the first attempt, so that a free lock is granted. */
@@ -133,15 +136,21 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
   /**
    * For adapters: runs work in this thread, which has locked the mutex, and then undoes that lock.
    * The work is interrupted like that of {@link Client#lead}. Its own exception wins over LOST,
-   * unless it only reports that interrupt.
+   * unless it only reports that interrupt. This does not wait for a future, a stream or a publisher
+   * that the work returns.
    */
   public <T> T runAndUnlock(Callable<T> work) throws Exception {
-    Request hold = hold().lock.hold;
+    Hold own = hold();
+    Request hold = own.lock.hold;
     boolean nested = hold.work != null; // only this thread sets it
     ManagedWork managed = nested ? null : new ManagedWork(hold, Thread.currentThread());
     try (AutoCloseable finishing = nested ? null : managed::finish;
         AutoCloseable unlocking = this::unlock) {
-      return nested ? work.call() : managed.call(work);
+      T result = nested ? work.call() : managed.call(work);
+      if (own.count == 1) { // otherwise outer code can still finish the result under the lock
+        client.lateWork.check(name, result);
+      }
+      return result;
     }
   }
 

@@ -322,7 +322,9 @@ class ClientTest {
       client.lock("shared by itself", options().shared());
       client.lock("shared by itself", options().shared());
       Future<?> waiting = threads.submit(() -> second.lock(client.lock("itself").name()));
-      assertContains(log.await("which it holds"), "lock \"itself\"");
+      String warning = log.await("which it holds");
+      assertContains(warning, "lock \"itself\"");
+      assertContains(warning, "Client.mutex, but not in coroutines or reactive code");
       assertFalse(waiting.isDone());
     }
   }

@@ -20,6 +20,9 @@ import org.springframework.integration.util.CheckedRunnable;
  * <p>The work of executeLocked is interrupted if its lock is lost or revoked, or the client is
  * closed. All four forms are declared here, because Spring Integration 7 would erase the types of
  * inherited ones.
+ *
+ * <p>Its locks belong to a thread, and executeLocked does not wait for a Mono or a future that the
+ * work returns. For Kotlin coroutines and Reactor, see docs/reactive.md.
  */
 public final class RaftLockRegistry implements ExpirableLockRegistry {
   private final Client client;
