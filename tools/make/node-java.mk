@@ -39,6 +39,11 @@ node-test: node-driver ## clients: run only the tests of the client for Node.js
 java-test: java-driver ## clients: run only the tests of the client for Java
 	$(GO) test -count=1 -run '^TestJava' ./tests/clients
 
+adapters-test: frameworks-test
+.PHONY: frameworks-test
+frameworks-test: node-driver java-driver ## clients: run the recipes for Kotlin, Reactor, Express and NestJS
+	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -tags adapters -run '^Test(Reactive|ExpressAndNest)$$' ./tests/clients
+
 .PHONY: node-lint java-lint
 node-lint: node-tools ## clients: check the client for Node.js with Biome and tsc
 	cd sdk/node && npm run --silent lint

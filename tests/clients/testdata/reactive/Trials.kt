@@ -1,0 +1,195 @@
+// Tries the recipes of docs/reactive.md. Both get the same trials: Reactor's is called through a coroutine.
+import com.github.raftlock.*
+import com.github.raftlock.spring.RaftLockRegistry
+import java.io.IOException
+import java.time.Duration
+import java.util.concurrent.*
+import java.util.concurrent.atomic.*
+import java.util.concurrent.locks.LockSupport
+import java.util.logging.*
+import kotlinx.coroutines.*
+import kotlinx.coroutines.flow.flowOf
+import kotlinx.coroutines.future.await
+import org.springframework.integration.util.CheckedCallable
+import reactor.core.publisher.*
+import reactor.core.scheduler.Schedulers
+
+val agent = TestAgent()
+val client: Client = agent.client(Duration.ofMinutes(1))
+val rival: Client = agent.client(Duration.ofMinutes(1))
+val logger: Logger = Logger.getLogger("com.github.raftlock")
+val warnings = CopyOnWriteArrayList<String>()
+
+/** Runs blocking work under a lock, in the pool that the recipe's users have for that. */
+typealias Recipe = suspend (name: String, work: (Lock) -> Any?) -> Any?
+
+val inKotlin: Recipe = { name, work -> client.withLock(name) { withContext(Dispatchers.IO) { work(it) } } }
+
+val inReactor: Recipe = { name, work ->
+  Locks.withLock(client, name) { Mono.fromCallable<Any> { work(it) }.subscribeOn(Schedulers.boundedElastic()) }.toFuture().await()
+}
+
+fun expect(what: String, got: Any?, want: Any?) = check(got == want) { "$what: got $got, want $want" }
+
+fun waiters(name: String): Int = rival.get(name).map { it.waiters() }.orElse(0)
+
+fun isFree(name: String) = rival.get(name).isEmpty
+
+suspend fun until(what: String, condition: () -> Boolean) {
+  withTimeoutOrNull(60_000) { while (!condition()) delay(2) } ?: error("waited in vain until $what")
+}
+
+/** The lock must stay taken until the gate opens, and be free afterwards. */
+suspend fun expectHeldUntil(gate: CompletableFuture<Unit>, name: String) {
+  delay(300)
+  expect("$name is free while its work runs", isFree(name), false)
+  gate.complete(Unit)
+  until("$name is free") { isFree(name) }
+}
+
+// Dispatchers.IO has 64 threads, and boundedElastic 20. Each holder also needs a thread for a second lock.
+suspend fun manyCallersTakeTurns(locked: Recipe) = coroutineScope {
+  val callers = Integer.getInteger("callers", 300)
+  var count = 0
+  val gate = rival.lock("turns")
+  val calls = List(callers) {
+    async {
+      locked("turns") {
+        val read = count
+        runBlocking { locked("inner") { Thread.sleep(1) } }
+        count = read + 1
+        read
+      }
+    }
+  }
+  until("all callers wait") { waiters("turns") == callers }
+  gate.close()
+  expect("different results", calls.awaitAll().toSet().size, callers)
+  expect("the count", count, callers)
+}
+
+suspend fun cancelledWaitIsUndone(locked: Recipe) = coroutineScope {
+  val ran = AtomicBoolean()
+  rival.lock("cancelled").use {
+    val call = launch { locked("cancelled") { ran.set(true) } }
+    until("the caller waits") { waiters("cancelled") == 1 }
+    call.cancelAndJoin()
+    until("the wait is undone") { waiters("cancelled") == 0 }
+  }
+  expect("the lock is free", isFree("cancelled"), true)
+  expect("the work ran", ran.get(), false)
+}
+
+// The pause before the cancellation follows the moment of the grant: it grows after a round without work, and shrinks after one with it.
+suspend fun cancellationMeetsTheGrant(locked: Recipe) = coroutineScope {
+  val rounds = Integer.getInteger("rounds", 400)
+  val worked = AtomicInteger()
+  var pauseNanos = 1_000_000.0
+  repeat(rounds) { round ->
+    val gate = rival.lock("race")
+    val before = worked.get()
+    val call = launch(Dispatchers.Default) { locked("race") { worked.incrementAndGet() } }
+    until("the caller waits") { waiters("race") == 1 }
+    val closing = CompletableFuture.runAsync(gate::close)
+    LockSupport.parkNanos(pauseNanos.toLong())
+    call.cancelAndJoin()
+    closing.await()
+    until("the lock is free in round $round") { isFree("race") }
+    pauseNanos *= if (worked.get() == before) 1.2 else 1 / 1.2
+  }
+  println("the work began in $worked of $rounds rounds")
+  check(worked.get() in rounds / 10..rounds * 9 / 10) { "the cancellations did not meet the grants" }
+}
+
+suspend fun failedWorkReleases(locked: Recipe) {
+  val failure = runCatching { locked("fails") { throw IOException("declined") } }.exceptionOrNull()
+  expect("the failure", failure.toString(), "java.io.IOException: declined")
+  expect("the lock is free", isFree("fails"), true)
+  expect("the result of work without one", locked("fails") { null }, null)
+}
+
+suspend fun cancelledWorkKeepsItsLock(locked: Recipe) = coroutineScope {
+  val (began, gate) = List(2) { CompletableFuture<Unit>() }
+  val call = launch { locked("working") { began.complete(Unit); gate.join() } }
+  began.await()
+  call.cancel()
+  expectHeldUntil(gate, "working")
+}
+
+suspend fun lossIsReportedAfterTheWork(locked: Recipe) {
+  var token: Result<Long>? = null
+  val lost = runCatching { locked("lost") { agent.lose(it); token = runCatching { it.token() } } }
+  expect("the reason of token()", (token?.exceptionOrNull() as? RaftLockException)?.reason(), "LOST")
+  expect("the reason of the call", (lost.exceptionOrNull() as? RaftLockException)?.reason(), "LOST")
+  val own = runCatching { locked("lost") { agent.lose(it); throw IOException("declined") } }
+  expect("the failure", own.exceptionOrNull().toString(), "java.io.IOException: declined")
+  until("both losses are logged") { warnings.count { ": lost: " in it } == 2 }
+}
+
+suspend fun kotlinTimeoutWaitsForChildrenAndWrites() = coroutineScope {
+  val works = mapOf<String, suspend CoroutineScope.(CompletableFuture<Unit>) -> Unit>(
+    "child" to { gate -> launch(Dispatchers.IO) { gate.join() } },
+    "write" to { gate -> withContext(NonCancellable) { gate.await() } },
+  )
+  for ((name, work) in works) {
+    val gate = CompletableFuture<Unit>()
+    val call = async { withTimeoutOrNull(2000) { client.withLock(name) { work(gate) } } }
+    delay(2000)
+    expectHeldUntil(gate, name)
+    expect("the result after the timeout", call.await(), null)
+  }
+}
+
+suspend fun reactorTimeoutLeavesTheWorkAlone() {
+  val gate = CompletableFuture<Unit>()
+  val call = Locks.withLock(client, "timeout") { Mono.fromFuture(gate) }.timeout(Duration.ofSeconds(2))
+  expect("the failure", runCatching { call.toFuture().await() }.exceptionOrNull()?.javaClass, TimeoutException::class.java)
+  expectHeldUntil(gate, "timeout")
+  expect("the work was cancelled", gate.isCancelled, false)
+}
+
+fun reactorPassesItsContextAndLocksForEachSubscriber() {
+  val call = Locks.withLock(client, "context") { lock -> Mono.deferContextual { Mono.just(it.get<String>("user") to lock.token()) } }
+  val (first, second) = List(2) { call.contextWrite { it.put("user", "ann") }.block()!! }
+  expect("the user", first.first, "ann")
+  expect("the second token is higher", second.second > first.second, true)
+}
+
+fun executeLockedWarnsOfLateWork() {
+  val late = listOf(Mono.just(1), Flux.range(1, 2), flowOf(1), sequenceOf(1), CompletableDeferred<Int>(), Job())
+  for (result in late + listOf(CompletableDeferred(1), listOf(1), Unit)) {
+    warnings.clear()
+    val registry = RaftLockRegistry(agent.client(), "")
+    repeat(2) { expect("the result", registry.executeLocked("late$it", CheckedCallable<Any, Exception> { result }), result) }
+    expect("warnings of $result", warnings.count { "if it does the work" in it }, if (result in late) 1 else 0)
+  }
+}
+
+fun main() {
+  logger.addHandler(object : StreamHandler() {
+    override fun publish(record: LogRecord) { warnings.add(record.message) }
+  })
+  Hooks.onErrorDropped { warnings.add("Reactor dropped $it") }
+  val outcome = runCatching {
+    runBlocking {
+      for ((name, recipe) in mapOf("Kotlin" to inKotlin, "Reactor" to inReactor)) {
+        println("trying the recipe for $name")
+        warnings.clear()
+        manyCallersTakeTurns(recipe)
+        cancelledWaitIsUndone(recipe)
+        cancellationMeetsTheGrant(recipe)
+        failedWorkReleases(recipe)
+        cancelledWorkKeepsItsLock(recipe)
+        expect("the warnings", warnings.toList(), listOf<String>())
+        lossIsReportedAfterTheWork(recipe)
+      }
+      kotlinTimeoutWaitsForChildrenAndWrites()
+      reactorTimeoutLeavesTheWorkAlone()
+      reactorPassesItsContextAndLocksForEachSubscriber()
+      executeLockedWarnsOfLateWork()
+    }
+  }
+  agent.close()
+  outcome.getOrThrow()
+  println("all trials passed")
+}

@@ -1,0 +1,19 @@
+//go:build adapters
+
+package clients
+
+import (
+	"os"
+	"testing"
+)
+
+// TestExpressAndNest tries the Node.js guide's advice for these frameworks, and the mistakes that it names.
+func TestExpressAndNest(t *testing.T) {
+	p := newNodeProject(t)
+	must(t, os.CopyFS(p.dir, os.DirFS("testdata/web")))
+	p.write("interceptor.mjs", "import { defer, lastValueFrom } from 'rxjs';\nexport const interceptor = (client, next) => "+
+		readSection(t, guide("node"), "Take a lock").find("let it return `(.*?)`"))
+	p.run("npm", "install", "--no-audit", "--ignore-scripts", "express@5.3.0", "rxjs@7.8.2", "reflect-metadata@0.2.2",
+		"@nestjs/core@12.6.3", "@nestjs/common@12.6.3", "@nestjs/platform-express@12.6.3")
+	p.expect(`all trials passed\n$`, "node", "app.mjs")
+}
