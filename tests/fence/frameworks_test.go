@@ -7,14 +7,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 )
 
-// TestFrameworks installs the fence with each stack's migration tool, runs its recipe, and then makes its
-// usual mistake. RAFTLOCK_PYTHON must have the packages of testdata/requirements.txt.
+// TestFrameworks installs the fence with each stack's migration tool, runs its recipe with one caller and
+// with two, and then makes its usual mistakes. RAFTLOCK_PYTHON must have the packages of testdata/requirements.txt.
 func TestFrameworks(t *testing.T) {
 	s := startSite(t)
 	s.pg.asAdmin().connect(t).run("CREATE DATABASE other OWNER app;") // for applications with two databases
@@ -23,6 +22,10 @@ func TestFrameworks(t *testing.T) {
 	s.run(t, "SQLAlchemy", followSQLAlchemy)
 	s.run(t, "pgx", followPgx)
 	s.run(t, "Spring", followSpring)
+	for _, boot := range []string{"3.5.16", "4.2.0"} {
+		s.run(t, "JPA with Boot "+boot, func(p *project) { followJPA(p, boot) })
+	}
+	s.run(t, "MariaDB", followMariaDB)
 	s.run(t, "Sequelize", func(p *project) {
 		p.useNode("sequelize@6.37.8 pg@8.23.1 mysql2@3.26.1")
 		const send = `send() { node -e "
@@ -39,15 +42,9 @@ func (p *project) copyApplication(name string) {
 	must(p.t, os.CopyFS(p.dir, os.DirFS(filepath.Join("testdata", name))))
 }
 
-// refusesAtOnce expects that a program fails with a message while somebody else holds its lock.
-func (p *project) refusesAtOnce(program, message string) {
-	p.t.Helper()
-	p.fails("raftlock run report -- timeout 60 "+program, message)
-}
-
 const (
 	django         = `"$PYTHON" -m django `
-	djangoAddsLine = django + `shell -c "import raftlock, report; report.add_line(raftlock.Client(), 'one')"`
+	djangoAddsLine = django + `shell -c "import os, raftlock, report; report.add_line(raftlock.Client(), os.environ['LINE'])"`
 )
 
 // useDjango copies the recipe into an application with these settings, and returns the recipe's blocks.
@@ -65,8 +62,9 @@ func (p *project) useDjango(settings string) []string {
 func followDjangoWithTwoDatabases(p *project) {
 	p.useDjango("two_databases")
 	p.installs(django + "migrate;" + django + "migrate --database reports")
-	p.writesUntilStale(p.pg, djangoAddsLine, "1", "RuntimeError: "+staleToken)
-	p.refusesAtOnce(strings.Replace(djangoAddsLine, "report.add_line", "from django.db import transaction; "+
+	p.changesUntilStale(p.pg, djangoAddsLine, "a", "RuntimeError: "+staleToken)
+	p.losesNoUpdate(p.pg, djangoAddsLine)
+	p.refusesAtOnce(p.pg, strings.Replace(djangoAddsLine, "report.add_line", "from django.db import transaction; "+
 		"transaction.atomic('reports')(report.add_line)", 1), "durable atomic block cannot be nested")
 }
 
@@ -75,13 +73,24 @@ func followDjango(p *project) {
 	p.installs(django + "migrate")
 
 	const run = djangoAddsLine
-	p.writesUntilStale(p.pg, run, "1", "RuntimeError: "+staleToken)
-	p.writesUntilStale(p.pg, "BINDING=server "+run, "2", "RuntimeError: "+staleToken)
+	p.succeeds("LINE=first " + run)
+	p.hasLine(p.pg, "reports", "first", "a call on an empty table")
+	p.changesUntilStale(p.pg, run, "a", "RuntimeError: "+staleToken)
+	p.changesUntilStale(p.pg, "BINDING=server "+run, "a", "RuntimeError: "+staleToken)
 	const caller = `"$PYTHON" callers.py `
-	p.refusesAtOnce(caller+"view", "durable atomic block cannot be nested")
-	p.refusesAtOnce(caller+"no-autocommit", "needs autocommit")
+	p.refusesAtOnce(p.pg, caller+"view", "durable atomic block cannot be nested")
+	p.refusesAtOnce(p.pg, caller+"no-autocommit", "needs autocommit")
 	p.succeeds(caller + "test-case")
-	p.writesUntilStale(p.pg, caller+"marked-views", "6", "RuntimeError: "+staleToken)
+	p.changesUntilStale(p.pg, caller+"marked-views", "aaaa", "RuntimeError: "+staleToken)
+	p.losesNoUpdate(p.pg, run)
+
+	p.startLaggingReplica()
+	const withReplica = "DJANGO_SETTINGS_MODULE=replica " + run
+	p.losesNoUpdate(p.pg, withReplica)
+	p.writeChanged("report.py", code[1], ".using(db)", "")
+	p.losesAnUpdate(p.pg, withReplica)
+
+	p.env = append(p.env, "LINE=a")
 	p.writeChanged("report.py", code[1], "transaction.atomic(db), ", "")
 	p.fails(run, "protects nothing outside a transaction")
 	p.fails("BINDING=server "+run, noFence)
@@ -110,14 +119,31 @@ func followSQLAlchemy(p *project) {
 
 	const caller = `"$PYTHON" callers.py `
 	p.write("report.py", code[2])
-	p.refusesAtOnce(caller+"after-a-query", "RuntimeError: commit before")
-	p.refusesAtOnce(caller+"in-the-connections-transaction", "RuntimeError: commit before")
-	p.refusesAtOnce(caller+"flask-after-a-query", "RuntimeError: commit before")
-	for i, session := range []string{"after-a-commit", "scoped", "binds", "replica", "flask"} {
-		p.writesUntilStale(p.pg, caller+session, strconv.Itoa(2*(i+1)), "RuntimeError: "+staleToken)
+	p.succeeds("LINE=first " + caller + "scoped")
+	p.hasLine(p.pg, "reports", "first", "a call on an empty table")
+	p.createNote()
+	for _, way := range []string{
+		"after-a-query", "in-the-connections-transaction", "flask-after-a-query", "with-a-changed-note", "with-a-new-note", "with-a-deleted-note",
+	} {
+		p.refusesAtOnce(p.pg, caller+way, "RuntimeError: commit before")
+		p.hasLine(p.pg, "notes", "earlier", way)
 	}
+	p.succeeds("LINE=a " + caller + "before-a-change")
+	p.hasLine(p.pg, "notes", "later", "a change after the call")
+	p.startLaggingReplica()
+	for _, way := range []string{"after-a-commit", "scoped", "binds", "replica", "lenient-replica", "flask"} {
+		p.changesUntilStale(p.pg, caller+way, "a", "RuntimeError: "+staleToken)
+		p.losesNoUpdate(p.pg, caller+way)
+	}
+
+	p.writeChanged("report.py", code[2], ", populate_existing=True", "")
+	p.losesAnUpdate(p.pg, caller+"after-a-commit")
+	// Here the router still decides where the row is read.
+	const pinned, routed = "lambda *args, **kwargs: primary", "lambda mapper=None, clause=None: type(session).get_bind(session, mapper, clause) if mapper else primary"
+	p.writeChanged("report.py", code[2], pinned, routed)
+	p.losesAnUpdate(p.pg, caller+"replica")
 	p.writeChanged("report.py", code[2], "session.add(", "session.commit(); session.add(")
-	p.fails(caller+"after-a-commit", "closed transaction")
+	p.fails("LINE=a "+caller+"after-a-commit", "closed transaction")
 }
 
 // The program is built with a copy of go.mod, so that the module needs no driver.
@@ -131,7 +157,12 @@ func followPgx(p *project) {
 	p.installsInMySQL("cp table.sql fence.sql\n" + code[0] + "mv migrations/0000{2,1}_fence.sql; cp procedure.sql fence.sql\n" + code[0] +
 		`./app mysql "app@unix($MYSQL_SOCKET)/shop?parseTime=true"`)
 
-	p.writesUntilStale(p.pg, "./app", "1", staleToken)
+	p.changesUntilStale(p.pg, "./app", "a", staleToken)
+	p.losesNoUpdate(p.pg, "./app")
+	const lock, read = "	lock, err := ", `	var early string; _ = pool.QueryRow(ctx, "SELECT line FROM reports").Scan(&early)` + "\n"
+	p.writeChanged("report.go", p.changed(code[1], lock, read+lock), "text+line", "early+line")
+	p.succeeds(build)
+	p.losesAnUpdate(p.pg, "./app")
 	p.writeChanged("report.go", code[1], "tx.Exec", "pool.Exec")
 	p.fails(build+"./app", noFence)
 }
@@ -151,13 +182,36 @@ func followSpring(p *project) {
 	p.installsInMySQL("for part in table procedure; do cp $part.sql fence.sql\n" + code[0] + "mv fence-changelog.sql $part.sql; done\n" +
 		`java App "$JDBC_URL" table.sql procedure.sql`)
 
-	p.writesUntilStale(p.pg, run, "1", staleToken)
-	p.refusesAtOnce("java -DinTransaction=true App "+url, "commit before you call")
+	p.changesUntilStale(p.pg, run, "a", staleToken)
+	p.refusesAtOnce(p.pg, "java -DinTransaction=true App "+url, "commit before you call")
+	p.losesNoUpdate(p.pg, run)
+	const lock, read = "try (Lock lock", `String early = jdbc.queryForObject("SELECT line FROM reports", String.class);`
+	readsEarly := p.changed(p.changed(code[1], lock, read+lock), "lock.token(), line", "lock.token(), early + line")
+	p.writeChanged("Reports.java", readsEarly, "text + line", "line")
+	p.succeeds(build)
+	p.losesAnUpdate(p.pg, run)
 	p.writeChanged("Reports.java", code[1], "transactions.executeWithoutResult(status -> write(lock.token(), line))", "write(lock.token(), line)")
 	p.fails(build+run, noFence)
 
 	// This comes last, because the lock then stays taken for its minimum time.
 	p.succeeds("java Report " + url + " | grep 'committed with token'")
+}
+
+func followMariaDB(p *project) {
+	code := blocks(p.t, recipes, "JDBC with MariaDB", 1)[0]
+	p.useJava(p.mariaDBDriver()...)
+	p.copyApplication("jdbc")
+	p.installsInMySQL(blocks(p.t, reference, "MySQL and MariaDB", 1)[0])
+	p.write("Report.java", code)
+	const build, afterAQuery = "javac -Xlint:all,-path -Werror *.java", `java Caller "SELECT * FROM reports"`
+	p.succeeds(build)
+	for _, program := range []string{afterAQuery, `java Caller "UPDATE reports SET line = 'unsaved'"`} {
+		p.refusesAtOnce(p.maria, program, "while a transaction is in progress")
+	}
+	p.losesNoUpdate(p.maria, afterAQuery+" COMMIT")
+	p.writeChanged("Report.java", code, "SET TRANSACTION READ WRITE", "DO 0")
+	p.succeeds(build)
+	p.losesAnUpdate(p.maria, afterAQuery)
 }
 
 // relay returns a loopback address for a Unix socket, which PostgreSQL's JDBC driver cannot use.

@@ -15,6 +15,7 @@ func TestFencingPage(t *testing.T) {
 	s := startSite(t)
 	s.run(t, "guide", followGuide)
 	s.run(t, "table in use", followGuideOnTableInUse)
+	s.run(t, "restore", followRestore)
 	s.run(t, "MySQL in use", reinstallInMySQLInUse)
 	s.run(t, "knex", followKnex)
 	s.run(t, "JDBC", followJDBC)
@@ -32,7 +33,7 @@ func followGuide(p *project) {
 		command, output, _ := strings.Cut(strings.TrimPrefix(check, "$ "), "\n")
 		p.fails(command, strings.TrimRight(output, ".\n"))
 	}
-	p.succeeds(blocks(p.t, reference, "Write without a lock", 1)[0])
+	p.succeeds(blocks(p.t, reference, "Write without a lock", 2)[0])
 	p.writesUntilStale(p.pg, steps[1], "1", "stale token")
 
 	c := p.pg.connect(p.t)
@@ -56,6 +57,22 @@ func followGuide(p *project) {
 	})
 }
 
+// The table's owner is no superuser, and the foreign key is deferred, as Django's are.
+func followRestore(p *project) {
+	needs.Programs(p.t, "pg_dump", "pg_restore")
+	restore := blocks(p.t, reference, "Write without a lock", 2)[1]
+	c := p.pg.connect(p.t)
+	c.run(`CREATE TABLE authors (id int PRIMARY KEY); INSERT INTO authors VALUES (1);
+		ALTER TABLE reports ADD author int REFERENCES authors DEFERRABLE INITIALLY DEFERRED;
+		INSERT INTO reports VALUES ('restored', 1, 1);`)
+	p.succeeds(`pg_dump --format custom --file shop.dump; psql -c "DELETE FROM reports" -f fence.sql`)
+	p.fails("pg_restore --data-only --table reports --disable-triggers --dbname postgres shop.dump", "is a system trigger")
+	p.succeeds(restore)
+	p.fails(restore, "duplicate key")
+	p.hasLine(p.pg, "reports", "restored", "the restore")
+	c.expect(unfenced, "DELETE FROM reports;")
+}
+
 func followKnex(p *project) {
 	code := blocks(p.t, recipes, "knex", 1)
 	p.useNode("pg@8.23.1 knex@3.3.0 mysql2@3.26.1")
@@ -71,7 +88,7 @@ func followJDBC(p *project) {
 	p.useJava(p.mariaDBDriver()...)
 	p.installsInMySQL(blocks(p.t, reference, "MySQL and MariaDB", 1)[0])
 	p.write("Report.java", blocks(p.t, recipes, "JDBC with MariaDB", 1)[0])
-	p.writesUntilStale(p.maria, "java Report.java", "1", staleToken)
+	p.changesUntilStale(p.maria, "java Report.java", "from Java", staleToken)
 }
 
 // mariaDBDriver returns the driver's files. It needs JNA for a Unix socket.

@@ -44,16 +44,17 @@ func blocks(t *testing.T, page, heading string, n int) []string {
 // A site is an agent and the SQL servers, with the environment in which programs find them.
 type site struct {
 	pg, maria store
+	agent     *devagent.Agent
 	env       []string
 }
 
 func startSite(t *testing.T) site {
-	s := site{pg: startPostgres(t), maria: startMySQL(t)}
-	s.maria.asAdmin().connect(t).run("CREATE DATABASE shop; GRANT ALL ON shop.* TO app@localhost; CREATE TABLE shop.reports (line TEXT);")
+	s := site{pg: startPostgres(t), maria: startMySQL(t), agent: devagent.Start(t, bin)}
+	s.maria.asAdmin().connect(t).run("CREATE DATABASE shop; GRANT ALL ON shop.* TO app@localhost; CREATE TABLE shop.reports (line TEXT, id INT PRIMARY KEY);")
 	s.maria.Client[len(s.maria.Client)-1] = "shop"
 	tree, err := filepath.Abs(root)
 	must(t, err)
-	s.env = append(devagent.Start(t, bin).Env(), "TREE="+tree,
+	s.env = append(s.agent.Env(), "TREE="+tree,
 		"PGHOST="+filepath.Dir(s.pg.Socket), "PGPORT=5432", "PGUSER=app", "PGDATABASE=postgres", "PGSSLMODE=disable",
 		"MYSQL="+s.maria.Client[0], "MYSQL_SOCKET="+s.maria.Socket, "JDBC_URL=jdbc:mariadb://localhost/shop?user=app&localSocket="+s.maria.Socket)
 	return s
@@ -86,10 +87,15 @@ func (p *project) write(name, text string) {
 // writeChanged writes code with a mistake in it.
 func (p *project) writeChanged(name, text, right, wrong string) {
 	p.t.Helper()
+	p.write(name, p.changed(text, right, wrong))
+}
+
+func (p *project) changed(text, right, wrong string) string {
+	p.t.Helper()
 	if !strings.Contains(text, right) {
-		p.t.Fatalf("%s lacks %q", name, right)
+		p.t.Fatalf("the code lacks %q:\n%s", right, text)
 	}
-	p.write(name, strings.ReplaceAll(text, right, wrong))
+	return strings.ReplaceAll(text, right, wrong)
 }
 
 func (p *project) shell(script string) (string, error) {
@@ -116,7 +122,7 @@ func (p *project) fails(script, message string) {
 
 const (
 	staleToken = "the token is stale"
-	noFence    = `INSERT on "reports" has no fence`
+	noFence    = `UPDATE on "reports" has no fence`
 )
 
 // writesUntilStale expects that a program writes its lines, and that after a higher token it fails and writes nothing.
@@ -134,6 +140,39 @@ func (p *project) writesUntilStale(s store, program, lines, refusal string) {
 		p.t.Errorf("there are %s lines, want %s", got, lines)
 	}
 	c.run(reset)
+}
+
+// emptyReport leaves one row in the table, with the id 1 and no text.
+func (p *project) emptyReport(s store) {
+	p.t.Helper()
+	const reset = "DELETE FROM reports; INSERT INTO reports (id, line) VALUES (1, ''); DELETE FROM raftlock_tokens;"
+	c := s.connect(p.t)
+	defer c.close()
+	c.run("DELETE FROM raftlock_tokens; BEGIN;" + s.fence("report", 1) + reset + "COMMIT;")
+}
+
+// hasLine expects a text in the rows of a table.
+func (p *project) hasLine(s store, table, want, after string) {
+	p.t.Helper()
+	c := s.connect(p.t)
+	defer c.close()
+	if got := c.run("SELECT line FROM " + table + ";"); got != want {
+		p.t.Errorf("after %s, %s has %q, want %q", after, table, got, want)
+	}
+}
+
+// changesUntilStale expects that a program adds a text to the row, and that after a higher token it fails and
+// changes nothing. The program finds "a" in LINE.
+func (p *project) changesUntilStale(s store, program, text, refusal string) {
+	p.t.Helper()
+	p.emptyReport(s)
+	p.succeeds("export LINE=a;" + program)
+	c := s.connect(p.t)
+	defer c.close()
+	c.run(s.alone("report", 1<<53))
+	p.fails("export LINE=a;"+program, refusal)
+	p.hasLine(s, "reports", text, program)
+	c.run("DELETE FROM raftlock_tokens;")
 }
 
 // installs expects that a migration puts the functions into PostgreSQL as they were printed. Only comments may go.

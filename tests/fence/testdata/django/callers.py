@@ -2,6 +2,7 @@
 
 # ruff: noqa: E402 (models can be imported only after django.setup)
 
+import os
 import sys
 import threading
 import unittest
@@ -30,9 +31,9 @@ def view(request: HttpRequest) -> HttpResponse:
 
 @transaction.non_atomic_requests
 def marked_view(request: HttpRequest) -> HttpResponse:
-    for line in "first", "second":
+    for _ in range(2):
         turns.wait()
-        add_line(locks, line)
+        add_line(locks, os.environ["LINE"])
     return HttpResponse()
 
 

@@ -26,7 +26,7 @@ func main() {
 	must(err)
 	client, err := raftlock.NewClient()
 	must(err)
-	must(addLine(ctx, client, pool, "one"))
+	must(addLine(ctx, client, pool, os.Getenv("LINE")))
 }
 
 func must(err error) {

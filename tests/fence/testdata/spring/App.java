@@ -16,7 +16,7 @@ public final class App {
         if (Boolean.getBoolean("inTransaction")) {
           new JdbcTransactionManager(db).getTransaction(null);
         }
-        new Reports(client, new JdbcTemplate(db)).addLine("one");
+        new Reports(client, new JdbcTemplate(db)).addLine(System.getenv("LINE"));
       }
     }
     for (String changelog : List.of(args).subList(1, args.length)) {
