@@ -91,7 +91,7 @@ func blocks(page, text string) []block {
 	return all
 }
 
-var languages = []string{"sh", "console", "go", "python", "js", "java", "json", "yaml", "ini", "text"}
+var languages = []string{"sh", "console", "go", "python", "js", "java", "kotlin", "json", "yaml", "ini", "text"}
 
 // commands matches lines that begin with a command. A block that is not run must not
 // have any.
@@ -104,7 +104,7 @@ func TestEveryBlockIsOfAKnownKind(t *testing.T) {
 			if !slices.Contains(languages, b.language) {
 				t.Errorf("%s: a block of %q: give it one of %v", b, b.language, languages)
 			}
-			if (b.language == "js" || b.language == "java") && !b.elsewhere() {
+			if (b.language == "js" || b.language == "java" || b.language == "kotlin") && !b.elsewhere() {
 				t.Errorf("%s: name the test that runs this block", b)
 			}
 			if found := commands.FindString(b.text); b.language == "text" && found != "" {
