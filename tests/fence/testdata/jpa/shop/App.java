@@ -19,7 +19,7 @@ interface ReportRepository extends JpaRepository<Report, Integer> {}
 
 interface NoteRepository extends JpaRepository<Note, Integer> {}
 
-/** Calls the recipe for JPA in the way that a request names. It writes its port to the file port. */
+/** Calls the recipe for JPA in the way that a request names. The file "port" gets its port. */
 @SpringBootApplication
 @RestController
 public class App {
