@@ -20,6 +20,7 @@ func TestFrameworks(t *testing.T) {
 	s.run(t, "Django", followDjango)
 	s.run(t, "Django with two databases", followDjangoWithTwoDatabases)
 	s.run(t, "SQLAlchemy", followSQLAlchemy)
+	s.run(t, "knex", followKnexWrite)
 	s.run(t, "pgx", followPgx)
 	s.run(t, "Spring", followSpring)
 	for _, boot := range []string{"3.5.16", "4.2.0"} {
@@ -136,6 +137,10 @@ func followSQLAlchemy(p *project) {
 		p.losesNoUpdate(p.pg, caller+way)
 	}
 
+	p.fails("LINE=a "+caller+"flush-only-router", "read-only transaction")
+	p.writeChanged("report.py", code[2]+"from models import engine\n", "session.get_bind(Report.__mapper__, clause=update(Report))", "engine")
+	p.losesNoUpdate(p.pg, caller+"flush-only-router")
+
 	p.writeChanged("report.py", code[2], ", populate_existing=True", "")
 	p.losesAnUpdate(p.pg, caller+"after-a-commit")
 	// Here the router still decides where the row is read.
@@ -144,6 +149,25 @@ func followSQLAlchemy(p *project) {
 	p.losesAnUpdate(p.pg, caller+"replica")
 	p.writeChanged("report.py", code[2], "session.add(", "session.commit(); session.add(")
 	p.fails("LINE=a "+caller+"after-a-commit", "closed transaction")
+}
+
+// TestFencingPage runs the recipe's migration.
+func followKnexWrite(p *project) {
+	code := blocks(p.t, recipes, "knex", 2)[1]
+	p.useNode("pg@8.23.1 knex@3.3.0")
+	p.copyApplication("knex")
+	p.write("report.mjs", code)
+	p.succeeds("psql --set ON_ERROR_STOP=1 -f fence.sql")
+
+	const run = "node caller.mjs"
+	p.changesUntilStale(p.pg, run, "a", "Error: "+staleToken)
+	p.refusesAtOnce(p.pg, run+" in-a-transaction", "Error: commit before you call")
+	p.losesNoUpdate(p.pg, run)
+	const lock, read = "await client.withLock", "const early = await knex('reports').first();"
+	p.writeChanged("report.mjs", p.changed(code, lock, read+lock), "report.line", "early.line")
+	p.losesAnUpdate(p.pg, run)
+	p.writeChanged("report.mjs", code, "trx('reports')", "knex('reports')")
+	p.fails("LINE=a "+run, noFence)
 }
 
 // The program is built with a copy of go.mod, so that the module needs no driver.

@@ -74,7 +74,7 @@ func followRestore(p *project) {
 }
 
 func followKnex(p *project) {
-	code := blocks(p.t, recipes, "knex", 1)
+	code := blocks(p.t, recipes, "knex", 2)
 	p.useNode("pg@8.23.1 knex@3.3.0 mysql2@3.26.1")
 	p.write("migrations/2_fence.mjs", code[0])
 	p.write("knexfile.js", "module.exports = { client: 'pg', connection: {}, migrations: { loadExtensions: ['.mjs'] } };")

@@ -35,7 +35,7 @@ PYTHON_FENCE := $(BIN)/python-fence
 
 adapters-test: fence-recipes-test
 .PHONY: fence-recipes-test
-fence-recipes-test: $(PYTHON_FENCE)/$(MADE) node-driver java-driver ## clients: run the fencing recipes for Django, SQLAlchemy, pgx, Spring, JPA and MariaDB
+fence-recipes-test: $(PYTHON_FENCE)/$(MADE) node-driver java-driver ## clients: run the fencing recipes for Django, SQLAlchemy, knex, pgx, Spring, JPA and MariaDB
 	RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_FENCE)/bin/python' \
 		$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -tags adapters -run '^TestFrameworks$$' ./tests/fence
 

@@ -53,6 +53,13 @@ class LenientRoutingSession(RoutingSession):
         return super().get_bind(mapper, clause)
 
 
+class FlushOnlyRoutingSession(RoutingSession):
+    """Picks the primary only while it flushes."""
+
+    def get_bind(self, mapper: Mapper[object] | None = None, clause: object = None) -> Engine:  # type: ignore[override]
+        return super().get_bind(mapper)
+
+
 def flask_session() -> scoped_session[Session]:
     """Returns the db.session of an application that keeps its reports in a second database."""
     app = Flask(__name__)
@@ -105,6 +112,8 @@ with engine.connect() as connection:
             session.commit()
         case "lenient-replica":
             session = LenientRoutingSession()
+        case "flush-only-router":
+            session = FlushOnlyRoutingSession()
         case "flask":
             session = flask_session()
         case "flask-after-a-query":
