@@ -39,6 +39,12 @@ race-soon: host-race programs python-venv ## check: make race for ten packages, 
 host-race:
 	@$(HOST) go cc
 
+# These tests mostly wait, so many run at once.
+adapters-test: check-test
+.PHONY: check-test
+check-test: programs ## check: run all tests of examples/check, the script with which users check their applications
+	RAFTLOCK_SLOW=1 RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -count=1 -timeout $(TEST_TIMEOUT) -parallel 12 ./examples/check -all
+
 BENCH      ?= .
 BENCH_TIME ?= 1s
 
