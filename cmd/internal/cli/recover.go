@@ -27,6 +27,8 @@ const (
 	// mayStillRun is the split-brain warning, printed before a cluster without a leader is
 	// replaced.
 	mayStillRun = "Hosts that do not answer may still run behind a network partition. Two clusters would then grant the same locks: make sure that these hosts are off."
+	// unknownLeases is printed after the length of the wait for old leases. A lease that only the lost voters knew can be longer.
+	unknownLeases = "Nobody knows the TTLs of forgotten locks. Stop every application that may hold one with a longer TTL, or its lock can get a second holder."
 )
 
 func newRecover(a *admin) *cobra.Command {
@@ -91,7 +93,7 @@ func (a *admin) recover(cmd *cobra.Command, req *raftlockv1.RecoverRequest, yes 
 		return exit(exitcode.Usage, errors.New("nothing was done; this command needs confirmation: pass --yes, or type yes at a terminal"))
 	}
 	if wait := time.Duration(left.GetLeaseLeftNanos()); wait > 0 && !req.Now {
-		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "waiting %s for the last lease; to change nothing, interrupt now\n", roundUp(wait))
+		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "waiting %s for the last lease that these agents know; to change nothing, interrupt now\n", roundUp(wait))
 	}
 	var made *raftlockv1.RecoverResponse
 	err = a.connected(func(c raftlockv1.AdminClient) (err error) {
@@ -114,7 +116,7 @@ func (a *admin) followUp(cmd *cobra.Command, parent string, made *raftlockv1.Rec
 	}
 	wait := time.Duration(made.GetLeaseLeftNanos())
 	if wait > 0 {
-		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "the new cluster waits %s for the last lease of the old one\n", roundUp(wait))
+		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "the new cluster waits %s for the last lease of the old one that its agents know\n%s\n", roundUp(wait), unknownLeases)
 	}
 	if err := a.awaitReturn(cmd, made.GetClusterId(), restartTimeout+wait); err != nil || !a.json {
 		return err
@@ -170,11 +172,7 @@ func printLeft(w io.Writer, left *raftlockv1.RecoverResponse, req *raftlockv1.Re
 			lines = append(lines, "All locks are forgotten.")
 		}
 		if wait := time.Duration(left.GetLeaseLeftNanos()); wait > 0 {
-			lines = append(lines, fmt.Sprintf("Their holders may still work, for %s at most.", roundUp(wait)))
-			if best != nil && !req.Now {
-				lines = append(lines, "The command waits for that, so all jobs that hold a lock lose it, on the hosts that are left too.",
-					"With --now these go on. Use it only if the lost hosts are off.")
-			}
+			lines = append(lines, leaseLines(wait, req.Now, best != nil)...)
 		}
 		if len(left.GetSurvivors()) == 1 {
 			lines = append(lines, "This host sees no other agent of its cluster.")
@@ -183,6 +181,23 @@ func printLeft(w io.Writer, left *raftlockv1.RecoverResponse, req *raftlockv1.Re
 	}
 	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
 	return err
+}
+
+// leaseLines says what a recovery does about the holders of old locks, and what it cannot know. hasCopy is true if
+// the new cluster begins with a copy of the locks.
+func leaseLines(wait time.Duration, now, hasCopy bool) []string {
+	if now {
+		return []string{"Their holders may still work, and nobody knows for how long. With --now, their locks can get a second holder at once."}
+	}
+	lines := []string{
+		fmt.Sprintf("Their holders may still work. The command waits %s, which covers the default TTLs and the leases that these agents know.", roundUp(wait)),
+		unknownLeases,
+	}
+	if hasCopy {
+		lines = append(lines, "No lease is renewed during the wait, so all jobs that hold a lock lose it, on the hosts that are left too.",
+			"With --now these go on. Use it only if the lost hosts are off.")
+	}
+	return lines
 }
 
 // roundUp rounds a time up to whole seconds.

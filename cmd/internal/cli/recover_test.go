@@ -68,6 +68,29 @@ func TestRecover(t *testing.T) {
 	}
 }
 
+// The agents cannot know the leases that only the lost voters had, so no form of the command promises when those end.
+func TestRecoverSaysWhatItCannotKnow(t *testing.T) {
+	a, socket := startAgent(t)
+	for _, c := range []struct {
+		flags   []string
+		hasCopy bool
+		want    string
+	}{
+		{nil, true, "The command waits 8s, which covers the default TTLs and the leases that these agents know.\n" + unknownLeases},
+		{[]string{"--empty"}, false, "The command waits 8s, which covers the default TTLs and the leases that these agents know.\n" + unknownLeases},
+		{[]string{"--now"}, true, "nobody knows for how long. With --now, their locks can get a second holder at once."},
+		{[]string{"--empty", "--now"}, false, "nobody knows for how long. With --now, their locks can get a second holder at once."},
+	} {
+		left := whatIsLeft("")
+		left.Survivors[0].Recommended = c.hasCopy
+		a.Lost(left)
+		_, out, _ := typed(append([]string{"admin", "--admin-socket", socket, "recover"}, c.flags...)...)
+		if !strings.Contains(out, c.want) || strings.Contains(out, "at most") {
+			t.Errorf("with %q, it prints:\n%s\nwant %q, and no upper limit", c.flags, out, c.want)
+		}
+	}
+}
+
 // trimLines removes spaces at the ends of lines.
 func trimLines(text string) string {
 	lines := strings.Split(text, "\n")
