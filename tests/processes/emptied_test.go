@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +22,7 @@ func (a *agent) returnsEmpty() {
 
 // A sole voter, which joins nobody itself, is back without its data before gossip has missed it. It follows
 // recover.md from its first status to a lock with a higher token, and then loses its data again with --join-only.
+// This time no agent survives, so it follows those steps too.
 func TestEveryDiskIsLost(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()
@@ -54,12 +56,20 @@ func TestEveryDiskIsLost(t *testing.T) {
 		t.Errorf("token %d follows token %d", next, token)
 	}
 
+	token = voter.plainly("last", "second")
 	survivor.proc.kill()
 	voter.news = []string{"--join-only"}
 	voter.returnsEmpty()
 	pass(5 * time.Second) // longer than a founding takes
-	if st, err := voter.status(); err != nil || st.ClusterID != "" || !strings.Contains(st.Doing, "--join-only") {
+	if st, err := voter.status(); err != nil || st.ClusterID != "" || !strings.Contains(st.Doing, "raftlock admin init") {
 		t.Errorf("alone with --join-only, the voter has the cluster %q, and says %q: %v", st.ClusterID, st.Doing, err)
+	}
+	voter.administers(0, nil, "init", "--yes")
+	backup := filepath.Join(t.TempDir(), "locks.snap")
+	voter.supervised(0, nil, "snapshot", "save", backup, "--admin-socket", voter.adminSocket())
+	voter.supervised(0, []*agent{voter}, "snapshot", "restore", backup, "--above", fmt.Sprint(token), "--yes", "--now", "--admin-socket", voter.adminSocket())
+	if next := voter.plainly("reports", "third"); next <= token {
+		t.Errorf("after init, token %d follows token %d", next, token)
 	}
 }
 
