@@ -5824,8 +5824,10 @@ func (x *FoundingMember) GetAddress() string {
 
 // Promise asks a listed agent to commit itself to this list, and to store that promise on disk.
 type Promise struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	List          *FoundingList          `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	List  *FoundingList          `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`
+	// An administrator runs "raftlock admin init" on the founder, so an agent with --join-only may agree.
+	Ordered       bool `protobuf:"varint,2,opt,name=ordered,proto3" json:"ordered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5865,6 +5867,13 @@ func (x *Promise) GetList() *FoundingList {
 		return x.List
 	}
 	return nil
+}
+
+func (x *Promise) GetOrdered() bool {
+	if x != nil {
+		return x.Ordered
+	}
+	return false
 }
 
 // Abandon releases an agent from its promise. The founder has stored on disk that it abandoned the
@@ -6025,7 +6034,9 @@ type FoundingAnswer struct {
 	// The answer to Inquire.
 	Standing FoundingAnswer_Standing `protobuf:"varint,5,opt,name=standing,proto3,enum=raftlock.link.v1.FoundingAnswer_Standing" json:"standing,omitempty"`
 	// If ok is false: a human-readable reason. Older agents leave it empty.
-	Reason        string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	// If ok is false: the agent has understood Promise.ordered. Agents up to 0.14.0 ignore that field.
+	KnowsOrders   bool `protobuf:"varint,7,opt,name=knows_orders,json=knowsOrders,proto3" json:"knows_orders,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6100,6 +6111,13 @@ func (x *FoundingAnswer) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *FoundingAnswer) GetKnowsOrders() bool {
+	if x != nil {
+		return x.KnowsOrders
+	}
+	return false
 }
 
 var File_link_linkpb_link_proto protoreflect.FileDescriptor
@@ -6602,9 +6620,10 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x0eFoundingMember\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tserver_id\x18\x02 \x01(\tR\bserverId\x12\x18\n" +
-	"\aaddress\x18\x03 \x01(\tR\aaddress\"=\n" +
+	"\aaddress\x18\x03 \x01(\tR\aaddress\"W\n" +
 	"\aPromise\x122\n" +
-	"\x04list\x18\x01 \x01(\v2\x1e.raftlock.link.v1.FoundingListR\x04list\"(\n" +
+	"\x04list\x18\x01 \x01(\v2\x1e.raftlock.link.v1.FoundingListR\x04list\x12\x18\n" +
+	"\aordered\x18\x02 \x01(\bR\aordered\"(\n" +
 	"\aAbandon\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\"&\n" +
@@ -6615,7 +6634,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1d\n" +
 	"\n" +
-	"founder_id\x18\x02 \x01(\tR\tfounderId\"\xc1\x02\n" +
+	"founder_id\x18\x02 \x01(\tR\tfounderId\"\xe4\x02\n" +
 	"\x0eFoundingAnswer\x12\x0e\n" +
 	"\x02ok\x18\x01 \x01(\bR\x02ok\x12\x1f\n" +
 	"\vpromised_to\x18\x02 \x01(\tR\n" +
@@ -6623,7 +6642,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\afounder\x18\x03 \x01(\tR\afounder\x12\x1b\n" +
 	"\tmember_of\x18\x04 \x01(\tR\bmemberOf\x12E\n" +
 	"\bstanding\x18\x05 \x01(\x0e2).raftlock.link.v1.FoundingAnswer.StandingR\bstanding\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason\"h\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\x12!\n" +
+	"\fknows_orders\x18\a \x01(\bR\vknowsOrders\"h\n" +
 	"\bStanding\x12\x18\n" +
 	"\x14STANDING_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fSTANDING_STANDS\x10\x01\x12\x15\n" +

@@ -24,7 +24,7 @@ func (b *Bootstrap) Answer(f *linkpb.Founding) *linkpb.FoundingAnswer {
 	var a *linkpb.FoundingAnswer
 	switch q := f.GetFounding().(type) {
 	case *linkpb.Founding_Promise:
-		a = b.promiseLocked(q.Promise.GetList(), v)
+		a = b.promiseLocked(q.Promise, v)
 	case *linkpb.Founding_Abandon:
 		a = b.abandonedLocked(q.Abandon.GetClusterId())
 	case *linkpb.Founding_Start:
@@ -40,11 +40,11 @@ func (b *Bootstrap) Answer(f *linkpb.Founding) *linkpb.FoundingAnswer {
 
 // promiseLocked agrees to be one of a new cluster's first voters, if this agent is eligible and
 // has not agreed to another list of voters. The agreement (a promise) is saved on disk.
-func (b *Bootstrap) promiseLocked(m *linkpb.FoundingList, v snapshot) *linkpb.FoundingAnswer {
-	l := readList(m, b.cfg.Expect)
-	if l == nil || b.cfg.Forwarder || b.cfg.JoinOnly || !b.expects(l) {
+func (b *Bootstrap) promiseLocked(q *linkpb.Promise, v snapshot) *linkpb.FoundingAnswer {
+	l := readList(q.GetList(), b.cfg.Expect)
+	if l == nil || b.cfg.Forwarder || b.cfg.JoinOnly && !q.GetOrdered() || !b.expects(l) {
 		a := b.refuseLocked()
-		a.Reason = b.mismatch(m)
+		a.Reason = b.mismatch(q)
 		return a
 	}
 	if b.rec.belongs() {
@@ -117,7 +117,7 @@ func (b *Bootstrap) expects(l *list) bool {
 // refuseLocked returns a refusal that names this agent's cluster and the bootstrap attempt that
 // it has agreed to, if any.
 func (b *Bootstrap) refuseLocked() *linkpb.FoundingAnswer {
-	a := &linkpb.FoundingAnswer{MemberOf: b.rec.Cluster}
+	a := &linkpb.FoundingAnswer{MemberOf: b.rec.Cluster, KnowsOrders: true}
 	if b.rec.Promise != nil {
 		a.PromisedTo, a.Founder = b.rec.Promise.ClusterID, b.rec.Promise.Founder
 	}

@@ -102,6 +102,8 @@ type Bootstrap struct {
 	began time.Time
 	// note is what Status reports.
 	note note
+	// order is the administrator's order to found a cluster, or nil if no call of Init is running.
+	order *order
 
 	// Only the goroutine that runs Run or Watch uses the following fields.
 

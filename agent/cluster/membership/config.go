@@ -107,7 +107,8 @@ type Config struct {
 	// Forwarder is true if this agent takes no part in bootstrap, and only joins an existing
 	// cluster.
 	Forwarder bool
-	// JoinOnly is true if this agent takes no part in bootstrap either, but may vote in the cluster that it joins.
+	// JoinOnly is true if this agent takes part in bootstrap only on an administrator's order (Init). It may
+	// vote in the cluster that it joins.
 	JoinOnly bool
 
 	View  View

@@ -9,13 +9,23 @@
 // its list of first voters, and why that makes only one cluster. A list is open until it is
 // completed or abandoned, and neither can be undone.
 //
+// # Orders
+//
+// While an administrator's call of Init runs on an agent, that agent has an order. It may then be
+// the founder although it has JoinOnly or not the lowest name, and agents with JoinOnly promise to
+// it. Its list must be the Expect lowest names in its view, so the lists of agents that see each other
+// always share an agent, and only one is completed. All other rules hold.
+//
+// An order is not saved. It ends with its call, or as soon as this agent or a listed one knows of a
+// cluster. An open list is then abandoned, but a completed one stays completed, also after a crash.
+//
 // # Guarantees
 //
 //   - No agent is ever in two clusters. A promise ends in only two ways: the founder durably
 //     abandons the list, or the operator cancels the promise (Forget).
 //   - Two groups with different key files do not form two clusters, if every agent has join
 //     targets in both groups. An existing cluster can still be joined.
-//   - An agent with Config.JoinOnly neither makes a list nor promises to one.
+//   - An agent with Config.JoinOnly makes a list, or promises to one, only on an order.
 //   - What an Answer says is on disk before Answer returns it.
 //   - All agents belong to one cluster soon after all of them are up and see each
 //     other.
@@ -47,6 +57,6 @@
 // the same time. When they ask several agents at once, each question has its own
 // goroutine. It ends after askTimeout at the latest, and Run and Watch wait for all of
 // them before they go on. There are never more of them than agents on the list. Answer,
-// Forget, Status and ClusterID may be called from any goroutine. Answer and Forget may
+// Forget, Init, Status and ClusterID may be called from any goroutine. The first three may
 // have to wait until a file is saved.
 package membership

@@ -50,9 +50,9 @@ const trying = settling + ": a host in --join, or a name server, has not answere
 const foreignTarget = "not starting a cluster, because a join target does not belong to it:"
 
 // makeList starts a bootstrap attempt by saving a list of first voters, if this agent has
-// the lowest eligible name. It returns how long to wait before the next step.
+// the lowest eligible name, or an order. It returns how long to wait before the next step.
 func (b *Bootstrap) makeList(v snapshot) time.Duration {
-	if b.cfg.JoinOnly {
+	if b.cfg.JoinOnly && !v.ordered {
 		return b.awaitCluster(v)
 	}
 	if len(v.foreignTargets) > 0 {
@@ -92,6 +92,7 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 		return true
 	})
 	if made {
+		b.setDoing("asking the first voters to form a cluster:", names(p.list)...)
 		b.log.Info("bootstrap: asking the first voters to form a cluster", "list", id, "members", names(p.list))
 	}
 	return 0
@@ -133,7 +134,11 @@ func (b *Bootstrap) chooseMembers(v snapshot, now time.Time) choice {
 		detail := fmt.Sprintf(", found %d of %d voters:", len(v.candidates), b.cfg.Expect)
 		return choice{why: "waiting for more agents", detail: detail, of: append(names(v.candidates), b.settingsHints(v)...), wait: warnInterval}
 	}
-	if lowest := v.candidates[0]; lowest.Name != b.cfg.Name {
+	if v.ordered {
+		// Several first voters may have an order. If one of them could replace those that refuse, their lists might share no agent.
+		v.candidates = b.firstCandidates(v)
+	}
+	if lowest := v.candidates[0]; lowest.Name != b.cfg.Name && !(v.ordered && slices.Contains(v.candidates, b.self())) {
 		const why = "waiting for another agent to start the cluster:"
 		of := append([]string{lowest.Name}, b.settingsHints(v)...)
 		return b.withJoinOnlyHint(choice{why: why, of: of, wait: warnInterval}, v, now)
@@ -177,13 +182,15 @@ func (b *Bootstrap) askForPromises(ctx context.Context, l *list, v snapshot) tim
 		return roundPause
 	}
 	others := v.addressed(l.without(b.cfg.ServerID))
-	t := b.countPromises(b.askAll(ctx, others, promiseMessage(l)))
+	question := promiseMessage(l)
+	question.GetPromise().Ordered = v.ordered
+	t := b.countPromises(b.askAll(ctx, others, question), v.ordered)
 	if ctx.Err() != nil {
 		return 0
 	}
 	enough := t.yes == len(others)
 	if enough {
-		b.complete(ctx, l)
+		b.complete(ctx, l, v.ordered)
 		return 0
 	}
 	return b.keepOrAbandon(ctx, l, v, t)
@@ -198,7 +205,9 @@ func (b *Bootstrap) reasonToAbandon(l *list, v snapshot) string {
 		return "gossip shows an existing cluster"
 	case len(v.foreignTargets) > 0:
 		return "a join target does not belong to this cluster"
-	case b.cfg.Forwarder, b.cfg.JoinOnly, l.Founder != b.cfg.Name, self == nil, len(l.Members) != b.cfg.Expect:
+	case b.cfg.JoinOnly && !v.ordered:
+		return "this agent has --join-only, and no raftlock admin init is running"
+	case b.cfg.Forwarder, l.Founder != b.cfg.Name, self == nil, len(l.Members) != b.cfg.Expect:
 		return "the configuration changed"
 	}
 	for _, p := range l.Members {
@@ -222,7 +231,7 @@ type promises struct {
 	cluster string
 }
 
-func (b *Bootstrap) countPromises(replies []reply) promises {
+func (b *Bootstrap) countPromises(replies []reply, ordered bool) promises {
 	var t promises
 	for _, r := range replies {
 		if r.err == nil && r.answer.GetOk() {
@@ -230,7 +239,11 @@ func (b *Bootstrap) countPromises(replies []reply) promises {
 			continue
 		}
 		t.without = append(t.without, r.peer)
-		t.why = append(t.why, r.peer.Name+": "+refusal(r))
+		why := refusal(r)
+		if ordered {
+			why += adviceForOrder(r)
+		}
+		t.why = append(t.why, r.peer.Name+": "+why)
 		if r.err != nil {
 			continue
 		}
@@ -271,6 +284,7 @@ func (b *Bootstrap) keepOrAbandon(ctx context.Context, l *list, v snapshot, t pr
 	case t.cluster != "":
 		// A listed agent knows of a cluster that gossip does not show here yet. Back off before
 		// the next attempt.
+		b.cancelOrder(t.cluster)
 		b.abandon(ctx, l, v, "a listed agent knows a cluster")
 		b.notBefore = time.Now().Add(leaveOutTime)
 		return 0
@@ -299,14 +313,15 @@ func (b *Bootstrap) hasRival(heard string) bool {
 }
 
 // complete commits the bootstrap attempt by saving its cluster id. This cannot be undone.
-func (b *Bootstrap) complete(ctx context.Context, l *list) {
+// If the promises were given for an order, that must still be in force.
+func (b *Bootstrap) complete(ctx context.Context, l *list, ordered bool) {
 	v := b.readView()
 	if why := b.reasonToAbandon(l, v); why != "" {
 		b.abandon(ctx, l, v, why)
 		return
 	}
 	done, _ := b.update(func(r *record) bool {
-		if r.openList() == nil || r.Own.ClusterID != l.ClusterID {
+		if r.openList() == nil || r.Own.ClusterID != l.ClusterID || ordered && !b.ordered() {
 			return false
 		}
 		r.Cluster, r.Listed = l.ClusterID, true

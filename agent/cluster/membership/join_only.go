@@ -2,17 +2,18 @@ package membership
 
 import "time"
 
-// An emptied agent cannot tell a rebuild from its cluster's first start. Config.JoinOnly tells it.
+// An emptied agent cannot tell a rebuild from its cluster's first start. With Config.JoinOnly it assumes a
+// rebuild, until an administrator says otherwise (Init).
 
 // joinOnlyAdvice ends the status of an agent that waits with Config.JoinOnly.
-const joinOnlyAdvice = "(with --join-only it founds none. Remove that setting on all hosts only at a first start, " +
+const joinOnlyAdvice = "(with --join-only it founds none by itself. Run raftlock admin init only at a first start, " +
 	"or if no agent of the cluster survives: see docs/recover.md#no-agent-survives)"
 
 // joinOnlyRefusal is why such an agent is not one of the first voters. The founder shows it after the agent's name.
-const joinOnlyRefusal = "it founds no cluster, since --join-only is set"
+const joinOnlyRefusal = "it waits for raftlock admin init, since --join-only is set"
 
 // joinOnlyHint is for an agent that waits for others. Gossip does not show whether they have the setting.
-const joinOnlyHint = "(if this lasts, a first voter may have --join-only, which keeps it from founding a cluster)"
+const joinOnlyHint = "(if this lasts, a first voter may have --join-only, with which it waits for raftlock admin init)"
 
 // awaitCluster is the step of an agent with Config.JoinOnly that sees no cluster.
 func (b *Bootstrap) awaitCluster(v snapshot) time.Duration {
@@ -29,7 +30,7 @@ func (b *Bootstrap) awaitCluster(v snapshot) time.Duration {
 // before the hint is due.
 func (b *Bootstrap) withJoinOnlyHint(c choice, v snapshot, now time.Time) choice {
 	switch left := b.candidatesSince.Add(b.cfg.Still + roundPause).Sub(now); {
-	case len(v.candidates) == 0, len(b.settingsHints(v)) > 0: // the cause is known
+	case len(v.candidates) == 0, len(b.settingsHints(v)) > 0, v.ordered: // the cause is known
 	case left > 0:
 		c.wait = min(c.wait, left)
 	default:

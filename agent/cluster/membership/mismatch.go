@@ -24,15 +24,15 @@ const sameEverywhere = "it must be the same on every agent"
 
 // mismatch says why this agent does not accept a list of first voters. The founder shows the text
 // after this agent's name.
-func (b *Bootstrap) mismatch(l *linkpb.FoundingList) string {
+func (b *Bootstrap) mismatch(q *linkpb.Promise) string {
 	var listed []string
-	for _, m := range l.GetMembers() {
+	for _, m := range q.GetList().GetMembers() {
 		listed = append(listed, m.GetName())
 	}
 	switch {
 	case b.cfg.Forwarder:
 		return "it may not vote, since its --role is forwarder"
-	case b.cfg.JoinOnly:
+	case b.cfg.JoinOnly && !q.GetOrdered():
 		return joinOnlyRefusal
 	case len(listed) != b.cfg.Expect:
 		return fmt.Sprintf("--expect is %d there, but %d here: %s", b.cfg.Expect, len(listed), sameEverywhere)

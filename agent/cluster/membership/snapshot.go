@@ -23,6 +23,8 @@ type snapshot struct {
 	// is true until every target has been tried.
 	foreignTargets []string
 	untried        bool
+	// ordered is true while an administrator's order to found a cluster is in force. See Init.
+	ordered bool
 }
 
 // trackView reads the view and records since when the candidates have been the same.
@@ -36,7 +38,7 @@ func (b *Bootstrap) trackView() snapshot {
 
 // readView reads the view. It may be called from any goroutine.
 func (b *Bootstrap) readView() snapshot {
-	v := snapshot{members: b.cfg.View.Members()}
+	v := snapshot{members: b.cfg.View.Members(), ordered: b.ordered()}
 	if b.cfg.ForeignTargets != nil {
 		found, complete := b.cfg.ForeignTargets()
 		v.foreignTargets, v.untried = found, !complete

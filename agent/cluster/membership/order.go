@@ -1,0 +1,217 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	// orderPoll is how often Init looks at the progress of Run.
+	orderPoll = 100 * time.Millisecond
+	// reportAfter is how long Run must have waited for the same thing before Init reports it. The steps of
+	// an ordinary founding are shorter.
+	reportAfter = time.Second
+)
+
+var (
+	// ErrNotFirstVoter is wrapped by an error of Init that names the agent on which to call it.
+	ErrNotFirstVoter = errors.New("this agent is not one of the first voters")
+	// ErrNotFounded is wrapped by the error of Init if its context has ended first. The error says what was missing.
+	ErrNotFounded = errors.New("no cluster was founded")
+)
+
+// ExistsError is the error of Init if there is a cluster already.
+type ExistsError struct {
+	ClusterID string
+	// Belongs is true if this agent belongs to the cluster. Otherwise it, or another first voter, sees the cluster.
+	Belongs bool
+}
+
+func (e *ExistsError) Error() string {
+	if e.Belongs {
+		return "this agent already belongs to cluster " + e.ClusterID
+	}
+	return "this agent, or another first voter, sees cluster " + e.ClusterID
+}
+
+// order is an administrator's order to found a cluster. Calls of Init that overlap share it. Bootstrap.mu guards
+// its fields.
+type order struct {
+	calls int
+	// cancelledBy is a cluster that another first voter knows of, or "".
+	cancelledBy string
+}
+
+// Plan returns the first voters of the cluster that Init would found, as far as they are known, and how many there
+// must be. Its error is the one with which Init would fail at once.
+func (b *Bootstrap) Plan() (voters []string, expect int, err error) {
+	rec, err := b.current()
+	v := b.readView()
+	switch {
+	case err != nil:
+		return nil, 0, err
+	case rec.belongs():
+		return nil, 0, &ExistsError{ClusterID: rec.Cluster, Belongs: true}
+	case len(v.clusters) > 0:
+		return nil, 0, &ExistsError{ClusterID: v.clusters[0]}
+	}
+	first := b.firstCandidates(v)
+	if voters = names(first); len(b.cfg.Initial) > 0 {
+		voters = slices.Sorted(slices.Values(b.cfg.Initial))
+	}
+	if !slices.Contains(first, b.self()) {
+		return nil, 0, b.notFirstVoter(voters, v)
+	}
+	return voters, b.cfg.Expect, nil
+}
+
+// firstCandidates returns the Expect candidates with the lowest names, or all if there are fewer.
+func (b *Bootstrap) firstCandidates(v snapshot) []peer {
+	return v.candidates[:min(len(v.candidates), b.cfg.Expect)]
+}
+
+func (b *Bootstrap) notFirstVoter(voters []string, v snapshot) error {
+	why, where := "others have lower names", "an agent that may vote"
+	switch {
+	case b.cfg.Forwarder:
+		why = "its --role is forwarder"
+	case !b.allowed(b.cfg.Name):
+		why = strings.Join(append([]string{"--initial does not name it"}, b.misnamed(v)...), " ")
+	}
+	if voters = slices.DeleteFunc(voters, func(name string) bool { return name == b.cfg.Name }); len(voters) > 0 {
+		where = strings.Join(voters, " or ")
+	}
+	return fmt.Errorf("%w, because %s: run raftlock admin init on %s", ErrNotFirstVoter, why, where)
+}
+
+// Init orders this agent to found a cluster, and returns its id. See "Orders" in the package comment. While the
+// founding is held up, Init calls report with each new reason.
+//
+// After an *ExistsError, ErrNotFirstVoter or ErrNotFounded, the order has founded nothing, and never will.
+// After ErrStore, that is unknown until the agent has restarted.
+func (b *Bootstrap) Init(ctx context.Context, report func(waitsFor string)) (clusterID string, err error) {
+	if _, _, err := b.Plan(); err != nil {
+		return "", err
+	}
+	o := b.beginOrder()
+	why := b.awaitOrder(ctx, o, report)
+	rec, err := b.endOrder(o)
+	switch {
+	case err != nil:
+		return "", err
+	case rec.founder():
+		return rec.Cluster, nil
+	case rec.belongs():
+		return "", &ExistsError{ClusterID: rec.Cluster, Belongs: true}
+	}
+	return "", why
+}
+
+// awaitOrder waits until there is a cluster, the order cannot be carried out here, or ctx ends, and returns which.
+func (b *Bootstrap) awaitOrder(ctx context.Context, o *order, report func(string)) error {
+	var waitsFor, reported string
+	var since time.Time
+	for {
+		if now := b.waitsFor(); now != waitsFor {
+			waitsFor, since = now, time.Now()
+		} else if now != reported && time.Since(since) >= reportAfter {
+			reported = now
+			report(now)
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("%w: %s", ErrNotFounded, waitsFor)
+		case <-time.After(orderPoll):
+		}
+		b.mu.Lock()
+		cluster := o.cancelledBy
+		b.mu.Unlock()
+		if cluster != "" {
+			return &ExistsError{ClusterID: cluster}
+		}
+		if _, _, err := b.Plan(); err != nil {
+			return err
+		}
+	}
+}
+
+// waitsFor says what holds up an order, and what the administrator can do about it.
+func (b *Bootstrap) waitsFor() string {
+	s := b.Status()
+	text := strings.Join(append([]string{s.Doing}, s.Of...), " ")
+	if s.List != "" && s.Founder != b.cfg.Name {
+		return text + silentFounderAdvice(s.Founder, s.List)
+	}
+	seen := names(b.readView().candidates)
+	if missing := slices.DeleteFunc(slices.Clone(b.cfg.Initial), func(name string) bool { return slices.Contains(seen, name) }); len(missing) > 0 {
+		return text + " (start " + strings.Join(missing, " and ") + ", or check --join and the gossip port)"
+	}
+	return text
+}
+
+// adviceForOrder completes the reason why a first voter has not agreed to an ordered founding.
+func adviceForOrder(r reply) string {
+	switch a := r.answer; {
+	case r.err != nil, a.GetMemberOf() != "":
+		return ""
+	case a.GetPromisedTo() != "":
+		return silentFounderAdvice(a.GetFounder(), a.GetPromisedTo())
+	case !a.GetKnowsOrders():
+		return " (upgrade " + r.peer.Name + ": its version does not know raftlock admin init)"
+	}
+	return ""
+}
+
+func silentFounderAdvice(founder, list string) string {
+	return fmt.Sprintf(" (%[1]s has begun to found a cluster: if it is down, start it. Only if its data is lost for good, "+
+		"run raftlock admin forget-founder %[2]s on each agent that waits for %[1]s)", founder, list)
+}
+
+func (b *Bootstrap) beginOrder() *order {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.order == nil {
+		b.order = new(order)
+	}
+	b.order.calls++
+	b.wakeUp()
+	return b.order
+}
+
+// endOrder ends one call of Init, and returns the record. It waits for a save that is under way, so the call's
+// order completes no list that the record does not show.
+func (b *Bootstrap) endOrder(o *order) (record, error) {
+	b.writing.lock()
+	defer b.writing.unlock()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if o.calls--; o.calls == 0 && b.order == o {
+		b.order = nil
+		b.wakeUp()
+	}
+	return b.rec, b.err
+}
+
+// cancelOrder ends the order, if there is one, because another first voter knows of this cluster.
+func (b *Bootstrap) cancelOrder(clusterID string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.order != nil {
+		b.order.cancelledBy, b.order = clusterID, nil
+	}
+}
+
+func (b *Bootstrap) ordered() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.order != nil
+}
+
+// HasLeader reports whether another agent of a cluster says that it reaches a leader. It asks some that gossip shows.
+func (b *Bootstrap) HasLeader(ctx context.Context, clusterID string) bool {
+	return b.hasLeader(ctx, clusterID, snapshot{members: b.cfg.View.Members()})
+}
