@@ -331,7 +331,9 @@ func (d *Daemon) registerAdmin(g grpc.ServiceRegistrar) {
 		d.api.RegisterTenantAdmin(g)
 		return
 	}
-	api.RegisterAdminServer(g, &admin.Server{Admin: service.NewAdmin(d.api), Recovery: d.agent.Recovery(), Bootstrap: d.agent.Bootstrap(), Log: d.log})
+	api.RegisterAdminServer(g, &admin.Server{
+		Admin: service.NewAdmin(d.api), Recovery: d.agent.Recovery(), Bootstrap: d.agent.Bootstrap(), Reach: d.agent.Reach, Log: d.log,
+	})
 }
 
 // unlessActivated returns path, or "" if systemd has already passed a listener (socket activation).

@@ -342,7 +342,7 @@ func (o Options) validateFounding(bad complain) {
 	bad(o.Role != RoleAuto && o.Role != RoleForwarder, "--role %q: give auto, forwarder or tenant", o.Role)
 	bad(o.Expect != 1 && o.Expect != 3 && o.Expect != 5, "--expect %d: the initial number of voters must be 1, 3 or 5, and the same on every agent", o.Expect)
 	bad(o.Dev && o.Expect != 1, "--dev runs a single agent: remove either --expect %d or --dev", o.Expect)
-	bad(o.Dev && o.JoinOnly, "--join-only never founds a cluster, but --dev runs one of its own: remove one of the two")
+	bad(o.Dev && o.JoinOnly, "--join-only waits for raftlock admin init, but --dev founds a cluster of its own: remove one of the two")
 	bad(o.Dev && o.Role == RoleForwarder, "--dev runs a single voter: remove either --role forwarder or --dev")
 	bad(len(o.Initial) > 0 && len(o.Initial) != o.Expect, "--expect is %d, but --initial lists %d agents: the numbers must match", o.Expect, len(o.Initial))
 	for i, name := range o.Initial {

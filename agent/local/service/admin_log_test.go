@@ -19,7 +19,7 @@ import (
 // TestAdministratorsChangesAreLogged in tests/processes checks the lines themselves.
 func TestEveryAdminRequestIsLoggedOrARead(t *testing.T) {
 	logged := strings.Fields(`ForceRelease ForceReleaseHolds ForgetFounder SetVoters RemoveServer Drain TransferLeader
-		FinishUpgrade RestoreSnapshot Recover Follow Disown`)
+		FinishUpgrade RestoreSnapshot Recover Follow Disown Init`)
 	reads := strings.Fields(`FindHolds May SaveSnapshot ListTenantSidecars`)
 	methods := api.File_api_raftlock_v1_admin_proto.Services().Get(0).Methods()
 	for i := range methods.Len() {

@@ -2140,6 +2140,122 @@ func (x *MatchingHold) GetSharer() []byte {
 	return nil
 }
 
+type InitRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Dry run: change nothing, and send one response with the first voters.
+	Look          bool `protobuf:"varint,1,opt,name=look,proto3" json:"look,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InitRequest) Reset() {
+	*x = InitRequest{}
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InitRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InitRequest) ProtoMessage() {}
+
+func (x *InitRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
+func (*InitRequest) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *InitRequest) GetLook() bool {
+	if x != nil {
+		return x.Look
+	}
+	return false
+}
+
+type InitResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In a dry run: the first voters as far as they are known, and how many there must be.
+	Voters []string `protobuf:"bytes,1,rep,name=voters,proto3" json:"voters,omitempty"`
+	Expect uint32   `protobuf:"varint,2,opt,name=expect,proto3" json:"expect,omitempty"`
+	// What the founding waits for, as human-readable text.
+	WaitsFor string `protobuf:"bytes,3,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	// The new cluster, as soon as this agent has founded it.
+	ClusterId     string `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InitResponse) Reset() {
+	*x = InitResponse{}
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InitResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InitResponse) ProtoMessage() {}
+
+func (x *InitResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
+func (*InitResponse) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *InitResponse) GetVoters() []string {
+	if x != nil {
+		return x.Voters
+	}
+	return nil
+}
+
+func (x *InitResponse) GetExpect() uint32 {
+	if x != nil {
+		return x.Expect
+	}
+	return 0
+}
+
+func (x *InitResponse) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
+}
+
+func (x *InitResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
 type ForgetFounderRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The id of the cluster that is being bootstrapped, as Status reports it. It guards against
@@ -2151,7 +2267,7 @@ type ForgetFounderRequest struct {
 
 func (x *ForgetFounderRequest) Reset() {
 	*x = ForgetFounderRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[32]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2163,7 +2279,7 @@ func (x *ForgetFounderRequest) String() string {
 func (*ForgetFounderRequest) ProtoMessage() {}
 
 func (x *ForgetFounderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[32]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2176,7 +2292,7 @@ func (x *ForgetFounderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetFounderRequest.ProtoReflect.Descriptor instead.
 func (*ForgetFounderRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ForgetFounderRequest) GetClusterId() string {
@@ -2194,7 +2310,7 @@ type ForgetFounderResponse struct {
 
 func (x *ForgetFounderResponse) Reset() {
 	*x = ForgetFounderResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[33]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2206,7 +2322,7 @@ func (x *ForgetFounderResponse) String() string {
 func (*ForgetFounderResponse) ProtoMessage() {}
 
 func (x *ForgetFounderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[33]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2219,7 +2335,7 @@ func (x *ForgetFounderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetFounderResponse.ProtoReflect.Descriptor instead.
 func (*ForgetFounderResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 type ListTenantSidecarsRequest struct {
@@ -2231,7 +2347,7 @@ type ListTenantSidecarsRequest struct {
 
 func (x *ListTenantSidecarsRequest) Reset() {
 	*x = ListTenantSidecarsRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[34]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2243,7 +2359,7 @@ func (x *ListTenantSidecarsRequest) String() string {
 func (*ListTenantSidecarsRequest) ProtoMessage() {}
 
 func (x *ListTenantSidecarsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[34]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2256,7 +2372,7 @@ func (x *ListTenantSidecarsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTenantSidecarsRequest.ProtoReflect.Descriptor instead.
 func (*ListTenantSidecarsRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListTenantSidecarsRequest) GetTenant() string {
@@ -2275,7 +2391,7 @@ type ListTenantSidecarsResponse struct {
 
 func (x *ListTenantSidecarsResponse) Reset() {
 	*x = ListTenantSidecarsResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[35]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2287,7 +2403,7 @@ func (x *ListTenantSidecarsResponse) String() string {
 func (*ListTenantSidecarsResponse) ProtoMessage() {}
 
 func (x *ListTenantSidecarsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[35]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2300,7 +2416,7 @@ func (x *ListTenantSidecarsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTenantSidecarsResponse.ProtoReflect.Descriptor instead.
 func (*ListTenantSidecarsResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListTenantSidecarsResponse) GetSidecars() []*TenantSidecar {
@@ -2328,7 +2444,7 @@ type TenantSidecar struct {
 
 func (x *TenantSidecar) Reset() {
 	*x = TenantSidecar{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[36]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2340,7 +2456,7 @@ func (x *TenantSidecar) String() string {
 func (*TenantSidecar) ProtoMessage() {}
 
 func (x *TenantSidecar) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[36]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2353,7 +2469,7 @@ func (x *TenantSidecar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantSidecar.ProtoReflect.Descriptor instead.
 func (*TenantSidecar) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TenantSidecar) GetName() string {
@@ -2547,7 +2663,15 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x14\n" +
 	"\x05plain\x18\x05 \x01(\bR\x05plain\x12\x12\n" +
 	"\x04kept\x18\x06 \x01(\bR\x04kept\x12\x16\n" +
-	"\x06sharer\x18\a \x01(\fR\x06sharer\"5\n" +
+	"\x06sharer\x18\a \x01(\fR\x06sharer\"!\n" +
+	"\vInitRequest\x12\x12\n" +
+	"\x04look\x18\x01 \x01(\bR\x04look\"z\n" +
+	"\fInitResponse\x12\x16\n" +
+	"\x06voters\x18\x01 \x03(\tR\x06voters\x12\x16\n" +
+	"\x06expect\x18\x02 \x01(\rR\x06expect\x12\x1b\n" +
+	"\twaits_for\x18\x03 \x01(\tR\bwaitsFor\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x04 \x01(\tR\tclusterId\"5\n" +
 	"\x14ForgetFounderRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\x17\n" +
@@ -2563,13 +2687,14 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"credential\x12;\n" +
 	"\x1atoken_expires_unix_seconds\x18\x03 \x01(\x03R\x17tokenExpiresUnixSeconds\x12\"\n" +
 	"\rtoken_in_file\x18\x04 \x01(\tR\vtokenInFile\x12\x12\n" +
-	"\x04pins\x18\x05 \x03(\tR\x04pins2\x94\n" +
+	"\x04pins\x18\x05 \x03(\tR\x04pins2\xd3\n" +
 	"\n" +
 	"\x05Admin\x12S\n" +
 	"\fForceRelease\x12 .raftlock.v1.ForceReleaseRequest\x1a!.raftlock.v1.ForceReleaseResponse\x12J\n" +
 	"\tFindHolds\x12\x1d.raftlock.v1.FindHoldsRequest\x1a\x1e.raftlock.v1.FindHoldsResponse\x12b\n" +
 	"\x11ForceReleaseHolds\x12%.raftlock.v1.ForceReleaseHoldsRequest\x1a&.raftlock.v1.ForceReleaseHoldsResponse\x128\n" +
-	"\x03May\x12\x17.raftlock.v1.MayRequest\x1a\x18.raftlock.v1.MayResponse\x12V\n" +
+	"\x03May\x12\x17.raftlock.v1.MayRequest\x1a\x18.raftlock.v1.MayResponse\x12=\n" +
+	"\x04Init\x12\x18.raftlock.v1.InitRequest\x1a\x19.raftlock.v1.InitResponse0\x01\x12V\n" +
 	"\rForgetFounder\x12!.raftlock.v1.ForgetFounderRequest\x1a\".raftlock.v1.ForgetFounderResponse\x12J\n" +
 	"\tSetVoters\x12\x1d.raftlock.v1.SetVotersRequest\x1a\x1e.raftlock.v1.SetVotersResponse\x12S\n" +
 	"\fRemoveServer\x12 .raftlock.v1.RemoveServerRequest\x1a!.raftlock.v1.RemoveServerResponse\x12>\n" +
@@ -2595,7 +2720,7 @@ func file_api_raftlock_v1_admin_proto_rawDescGZIP() []byte {
 	return file_api_raftlock_v1_admin_proto_rawDescData
 }
 
-var file_api_raftlock_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_api_raftlock_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_api_raftlock_v1_admin_proto_goTypes = []any{
 	(*MayRequest)(nil),                 // 0: raftlock.v1.MayRequest
 	(*MayResponse)(nil),                // 1: raftlock.v1.MayResponse
@@ -2629,56 +2754,60 @@ var file_api_raftlock_v1_admin_proto_goTypes = []any{
 	(*ForceReleaseHoldsRequest)(nil),   // 29: raftlock.v1.ForceReleaseHoldsRequest
 	(*ForceReleaseHoldsResponse)(nil),  // 30: raftlock.v1.ForceReleaseHoldsResponse
 	(*MatchingHold)(nil),               // 31: raftlock.v1.MatchingHold
-	(*ForgetFounderRequest)(nil),       // 32: raftlock.v1.ForgetFounderRequest
-	(*ForgetFounderResponse)(nil),      // 33: raftlock.v1.ForgetFounderResponse
-	(*ListTenantSidecarsRequest)(nil),  // 34: raftlock.v1.ListTenantSidecarsRequest
-	(*ListTenantSidecarsResponse)(nil), // 35: raftlock.v1.ListTenantSidecarsResponse
-	(*TenantSidecar)(nil),              // 36: raftlock.v1.TenantSidecar
-	nil,                                // 37: raftlock.v1.RecoverResponse.LeftBehindEntry
+	(*InitRequest)(nil),                // 32: raftlock.v1.InitRequest
+	(*InitResponse)(nil),               // 33: raftlock.v1.InitResponse
+	(*ForgetFounderRequest)(nil),       // 34: raftlock.v1.ForgetFounderRequest
+	(*ForgetFounderResponse)(nil),      // 35: raftlock.v1.ForgetFounderResponse
+	(*ListTenantSidecarsRequest)(nil),  // 36: raftlock.v1.ListTenantSidecarsRequest
+	(*ListTenantSidecarsResponse)(nil), // 37: raftlock.v1.ListTenantSidecarsResponse
+	(*TenantSidecar)(nil),              // 38: raftlock.v1.TenantSidecar
+	nil,                                // 39: raftlock.v1.RecoverResponse.LeftBehindEntry
 }
 var file_api_raftlock_v1_admin_proto_depIdxs = []int32{
 	4,  // 0: raftlock.v1.RecoverResponse.survivors:type_name -> raftlock.v1.Survivor
-	37, // 1: raftlock.v1.RecoverResponse.left_behind:type_name -> raftlock.v1.RecoverResponse.LeftBehindEntry
+	39, // 1: raftlock.v1.RecoverResponse.left_behind:type_name -> raftlock.v1.RecoverResponse.LeftBehindEntry
 	15, // 2: raftlock.v1.DrainResponse.held:type_name -> raftlock.v1.LocalHold
 	31, // 3: raftlock.v1.FindHoldsResponse.holds:type_name -> raftlock.v1.MatchingHold
 	31, // 4: raftlock.v1.ForceReleaseHoldsRequest.holds:type_name -> raftlock.v1.MatchingHold
 	27, // 5: raftlock.v1.ForceReleaseHoldsRequest.filters:type_name -> raftlock.v1.FindHoldsRequest
 	31, // 6: raftlock.v1.ForceReleaseHoldsResponse.holds:type_name -> raftlock.v1.MatchingHold
-	36, // 7: raftlock.v1.ListTenantSidecarsResponse.sidecars:type_name -> raftlock.v1.TenantSidecar
+	38, // 7: raftlock.v1.ListTenantSidecarsResponse.sidecars:type_name -> raftlock.v1.TenantSidecar
 	23, // 8: raftlock.v1.Admin.ForceRelease:input_type -> raftlock.v1.ForceReleaseRequest
 	27, // 9: raftlock.v1.Admin.FindHolds:input_type -> raftlock.v1.FindHoldsRequest
 	29, // 10: raftlock.v1.Admin.ForceReleaseHolds:input_type -> raftlock.v1.ForceReleaseHoldsRequest
 	0,  // 11: raftlock.v1.Admin.May:input_type -> raftlock.v1.MayRequest
-	32, // 12: raftlock.v1.Admin.ForgetFounder:input_type -> raftlock.v1.ForgetFounderRequest
-	9,  // 13: raftlock.v1.Admin.SetVoters:input_type -> raftlock.v1.SetVotersRequest
-	11, // 14: raftlock.v1.Admin.RemoveServer:input_type -> raftlock.v1.RemoveServerRequest
-	13, // 15: raftlock.v1.Admin.Drain:input_type -> raftlock.v1.DrainRequest
-	16, // 16: raftlock.v1.Admin.TransferLeader:input_type -> raftlock.v1.TransferLeaderRequest
-	18, // 17: raftlock.v1.Admin.FinishUpgrade:input_type -> raftlock.v1.FinishUpgradeRequest
-	20, // 18: raftlock.v1.Admin.SaveSnapshot:input_type -> raftlock.v1.SaveSnapshotRequest
-	22, // 19: raftlock.v1.Admin.RestoreSnapshot:input_type -> raftlock.v1.RestoreSnapshotRequest
-	2,  // 20: raftlock.v1.Admin.Recover:input_type -> raftlock.v1.RecoverRequest
-	5,  // 21: raftlock.v1.Admin.Follow:input_type -> raftlock.v1.FollowRequest
-	7,  // 22: raftlock.v1.Admin.Disown:input_type -> raftlock.v1.DisownRequest
-	34, // 23: raftlock.v1.Admin.ListTenantSidecars:input_type -> raftlock.v1.ListTenantSidecarsRequest
-	26, // 24: raftlock.v1.Admin.ForceRelease:output_type -> raftlock.v1.ForceReleaseResponse
-	28, // 25: raftlock.v1.Admin.FindHolds:output_type -> raftlock.v1.FindHoldsResponse
-	30, // 26: raftlock.v1.Admin.ForceReleaseHolds:output_type -> raftlock.v1.ForceReleaseHoldsResponse
-	1,  // 27: raftlock.v1.Admin.May:output_type -> raftlock.v1.MayResponse
-	33, // 28: raftlock.v1.Admin.ForgetFounder:output_type -> raftlock.v1.ForgetFounderResponse
-	10, // 29: raftlock.v1.Admin.SetVoters:output_type -> raftlock.v1.SetVotersResponse
-	12, // 30: raftlock.v1.Admin.RemoveServer:output_type -> raftlock.v1.RemoveServerResponse
-	14, // 31: raftlock.v1.Admin.Drain:output_type -> raftlock.v1.DrainResponse
-	17, // 32: raftlock.v1.Admin.TransferLeader:output_type -> raftlock.v1.TransferLeaderResponse
-	19, // 33: raftlock.v1.Admin.FinishUpgrade:output_type -> raftlock.v1.FinishUpgradeResponse
-	21, // 34: raftlock.v1.Admin.SaveSnapshot:output_type -> raftlock.v1.SaveSnapshotResponse
-	3,  // 35: raftlock.v1.Admin.RestoreSnapshot:output_type -> raftlock.v1.RecoverResponse
-	3,  // 36: raftlock.v1.Admin.Recover:output_type -> raftlock.v1.RecoverResponse
-	6,  // 37: raftlock.v1.Admin.Follow:output_type -> raftlock.v1.FollowResponse
-	8,  // 38: raftlock.v1.Admin.Disown:output_type -> raftlock.v1.DisownResponse
-	35, // 39: raftlock.v1.Admin.ListTenantSidecars:output_type -> raftlock.v1.ListTenantSidecarsResponse
-	24, // [24:40] is the sub-list for method output_type
-	8,  // [8:24] is the sub-list for method input_type
+	32, // 12: raftlock.v1.Admin.Init:input_type -> raftlock.v1.InitRequest
+	34, // 13: raftlock.v1.Admin.ForgetFounder:input_type -> raftlock.v1.ForgetFounderRequest
+	9,  // 14: raftlock.v1.Admin.SetVoters:input_type -> raftlock.v1.SetVotersRequest
+	11, // 15: raftlock.v1.Admin.RemoveServer:input_type -> raftlock.v1.RemoveServerRequest
+	13, // 16: raftlock.v1.Admin.Drain:input_type -> raftlock.v1.DrainRequest
+	16, // 17: raftlock.v1.Admin.TransferLeader:input_type -> raftlock.v1.TransferLeaderRequest
+	18, // 18: raftlock.v1.Admin.FinishUpgrade:input_type -> raftlock.v1.FinishUpgradeRequest
+	20, // 19: raftlock.v1.Admin.SaveSnapshot:input_type -> raftlock.v1.SaveSnapshotRequest
+	22, // 20: raftlock.v1.Admin.RestoreSnapshot:input_type -> raftlock.v1.RestoreSnapshotRequest
+	2,  // 21: raftlock.v1.Admin.Recover:input_type -> raftlock.v1.RecoverRequest
+	5,  // 22: raftlock.v1.Admin.Follow:input_type -> raftlock.v1.FollowRequest
+	7,  // 23: raftlock.v1.Admin.Disown:input_type -> raftlock.v1.DisownRequest
+	36, // 24: raftlock.v1.Admin.ListTenantSidecars:input_type -> raftlock.v1.ListTenantSidecarsRequest
+	26, // 25: raftlock.v1.Admin.ForceRelease:output_type -> raftlock.v1.ForceReleaseResponse
+	28, // 26: raftlock.v1.Admin.FindHolds:output_type -> raftlock.v1.FindHoldsResponse
+	30, // 27: raftlock.v1.Admin.ForceReleaseHolds:output_type -> raftlock.v1.ForceReleaseHoldsResponse
+	1,  // 28: raftlock.v1.Admin.May:output_type -> raftlock.v1.MayResponse
+	33, // 29: raftlock.v1.Admin.Init:output_type -> raftlock.v1.InitResponse
+	35, // 30: raftlock.v1.Admin.ForgetFounder:output_type -> raftlock.v1.ForgetFounderResponse
+	10, // 31: raftlock.v1.Admin.SetVoters:output_type -> raftlock.v1.SetVotersResponse
+	12, // 32: raftlock.v1.Admin.RemoveServer:output_type -> raftlock.v1.RemoveServerResponse
+	14, // 33: raftlock.v1.Admin.Drain:output_type -> raftlock.v1.DrainResponse
+	17, // 34: raftlock.v1.Admin.TransferLeader:output_type -> raftlock.v1.TransferLeaderResponse
+	19, // 35: raftlock.v1.Admin.FinishUpgrade:output_type -> raftlock.v1.FinishUpgradeResponse
+	21, // 36: raftlock.v1.Admin.SaveSnapshot:output_type -> raftlock.v1.SaveSnapshotResponse
+	3,  // 37: raftlock.v1.Admin.RestoreSnapshot:output_type -> raftlock.v1.RecoverResponse
+	3,  // 38: raftlock.v1.Admin.Recover:output_type -> raftlock.v1.RecoverResponse
+	6,  // 39: raftlock.v1.Admin.Follow:output_type -> raftlock.v1.FollowResponse
+	8,  // 40: raftlock.v1.Admin.Disown:output_type -> raftlock.v1.DisownResponse
+	37, // 41: raftlock.v1.Admin.ListTenantSidecars:output_type -> raftlock.v1.ListTenantSidecarsResponse
+	25, // [25:42] is the sub-list for method output_type
+	8,  // [8:25] is the sub-list for method input_type
 	8,  // [8:8] is the sub-list for extension type_name
 	8,  // [8:8] is the sub-list for extension extendee
 	0,  // [0:8] is the sub-list for field type_name
@@ -2695,7 +2824,7 @@ func file_api_raftlock_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_raftlock_v1_admin_proto_rawDesc), len(file_api_raftlock_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ const (
 	Admin_FindHolds_FullMethodName          = "/raftlock.v1.Admin/FindHolds"
 	Admin_ForceReleaseHolds_FullMethodName  = "/raftlock.v1.Admin/ForceReleaseHolds"
 	Admin_May_FullMethodName                = "/raftlock.v1.Admin/May"
+	Admin_Init_FullMethodName               = "/raftlock.v1.Admin/Init"
 	Admin_ForgetFounder_FullMethodName      = "/raftlock.v1.Admin/ForgetFounder"
 	Admin_SetVoters_FullMethodName          = "/raftlock.v1.Admin/SetVoters"
 	Admin_RemoveServer_FullMethodName       = "/raftlock.v1.Admin/RemoveServer"
@@ -53,6 +54,12 @@ type AdminClient interface {
 	ForceReleaseHolds(ctx context.Context, in *ForceReleaseHoldsRequest, opts ...grpc.CallOption) (*ForceReleaseHoldsResponse, error)
 	// May explains whether the agent's policy allows a user something. Safe to repeat.
 	May(ctx context.Context, in *MayRequest, opts ...grpc.CallOption) (*MayResponse, error)
+	// Init founds a cluster of agents that wait with --join-only. Until the call's deadline, it waits for
+	// the first voters and then for a leader, and sends what it waits for. The call succeeds only if this
+	// agent has founded the cluster, and reaches its leader. After FAILED_PRECONDITION, the message says
+	// whether there is a cluster. After any other error, that is unknown. Danger: beside a cluster that
+	// the first voters cannot reach, it makes a second one. Repeating it is refused.
+	Init(ctx context.Context, in *InitRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[InitResponse], error)
 	// ForgetFounder abandons a bootstrap that waits for a founder that will not return. Danger: if
 	// the founder did bootstrap and returns, there are two clusters. Safe to repeat.
 	ForgetFounder(ctx context.Context, in *ForgetFounderRequest, opts ...grpc.CallOption) (*ForgetFounderResponse, error)
@@ -141,6 +148,25 @@ func (c *adminClient) May(ctx context.Context, in *MayRequest, opts ...grpc.Call
 	return out, nil
 }
 
+func (c *adminClient) Init(ctx context.Context, in *InitRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[InitResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[0], Admin_Init_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[InitRequest, InitResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_InitClient = grpc.ServerStreamingClient[InitResponse]
+
 func (c *adminClient) ForgetFounder(ctx context.Context, in *ForgetFounderRequest, opts ...grpc.CallOption) (*ForgetFounderResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ForgetFounderResponse)
@@ -203,7 +229,7 @@ func (c *adminClient) FinishUpgrade(ctx context.Context, in *FinishUpgradeReques
 
 func (c *adminClient) SaveSnapshot(ctx context.Context, in *SaveSnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SaveSnapshotResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[0], Admin_SaveSnapshot_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[1], Admin_SaveSnapshot_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -222,7 +248,7 @@ type Admin_SaveSnapshotClient = grpc.ServerStreamingClient[SaveSnapshotResponse]
 
 func (c *adminClient) RestoreSnapshot(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreSnapshotRequest, RecoverResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[1], Admin_RestoreSnapshot_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[2], Admin_RestoreSnapshot_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -287,6 +313,12 @@ type AdminServer interface {
 	ForceReleaseHolds(context.Context, *ForceReleaseHoldsRequest) (*ForceReleaseHoldsResponse, error)
 	// May explains whether the agent's policy allows a user something. Safe to repeat.
 	May(context.Context, *MayRequest) (*MayResponse, error)
+	// Init founds a cluster of agents that wait with --join-only. Until the call's deadline, it waits for
+	// the first voters and then for a leader, and sends what it waits for. The call succeeds only if this
+	// agent has founded the cluster, and reaches its leader. After FAILED_PRECONDITION, the message says
+	// whether there is a cluster. After any other error, that is unknown. Danger: beside a cluster that
+	// the first voters cannot reach, it makes a second one. Repeating it is refused.
+	Init(*InitRequest, grpc.ServerStreamingServer[InitResponse]) error
 	// ForgetFounder abandons a bootstrap that waits for a founder that will not return. Danger: if
 	// the founder did bootstrap and returns, there are two clusters. Safe to repeat.
 	ForgetFounder(context.Context, *ForgetFounderRequest) (*ForgetFounderResponse, error)
@@ -346,6 +378,9 @@ func (UnimplementedAdminServer) ForceReleaseHolds(context.Context, *ForceRelease
 }
 func (UnimplementedAdminServer) May(context.Context, *MayRequest) (*MayResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method May not implemented")
+}
+func (UnimplementedAdminServer) Init(*InitRequest, grpc.ServerStreamingServer[InitResponse]) error {
+	return status.Error(codes.Unimplemented, "method Init not implemented")
 }
 func (UnimplementedAdminServer) ForgetFounder(context.Context, *ForgetFounderRequest) (*ForgetFounderResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ForgetFounder not implemented")
@@ -475,6 +510,17 @@ func _Admin_May_Handler(srv interface{}, ctx context.Context, dec func(interface
 	}
 	return interceptor(ctx, in, info, handler)
 }
+
+func _Admin_Init_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(InitRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(AdminServer).Init(m, &grpc.GenericServerStream[InitRequest, InitResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_InitServer = grpc.ServerStreamingServer[InitResponse]
 
 func _Admin_ForgetFounder_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ForgetFounderRequest)
@@ -739,6 +785,11 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		},
 	},
 	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "Init",
+			Handler:       _Admin_Init_Handler,
+			ServerStreams: true,
+		},
 		{
 			StreamName:    "SaveSnapshot",
 			Handler:       _Admin_SaveSnapshot_Handler,

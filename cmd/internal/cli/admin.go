@@ -58,12 +58,12 @@ Choose the agent with --admin-socket, not --socket.`,
 			}
 			return exit(exitcode.Usage, fmt.Errorf("unknown command %q for %q%s", args[0], cmd.CommandPath(), didYouMean(meant)))
 		},
-		SuggestFor: []string{"force-release", "forget-founder", "break", "steal", "drain", "voters", "remove", "transfer-leader", "finish-upgrade", "recover", "follow", "disown", "may"},
+		SuggestFor: []string{"force-release", "init", "forget-founder", "break", "steal", "drain", "voters", "remove", "transfer-leader", "finish-upgrade", "recover", "follow", "disown", "may"},
 		RunE:       func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	a.addFlags(cmd.PersistentFlags())
-	cmd.AddCommand(newForceRelease(g, a), newMay(g, a), newDrain(a), newVoters(a), newRemove(a), newTransferLeader(a), newFinishUpgrade(a), newForgetFounder(a),
-		newRecover(a), newFollow(a), newDisown(a))
+	cmd.AddCommand(newForceRelease(g, a), newMay(g, a), newDrain(a), newVoters(a), newRemove(a), newTransferLeader(a), newFinishUpgrade(a),
+		newInit(a), newForgetFounder(a), newRecover(a), newFollow(a), newDisown(a))
 	return cmd
 }
 

@@ -15,7 +15,7 @@ func TestIgnoredSocketIsWarnedOf(t *testing.T) {
 	const warning = `raftlock: warning: --socket "n2.sock" is ignored: this command acts on the agent with the admin socket "n1.admin"; to choose another agent, pass --admin-socket` + "\n"
 	for command, changesOneAgent := range map[string]bool{
 		"admin drain": true, "admin drain --cancel": true, "admin recover": true, "admin follow": true, "admin disown": true,
-		"admin forget-founder c0ffee": true, "snapshot restore file": true,
+		"admin forget-founder c0ffee": true, "admin init": true, "snapshot restore file": true,
 		"admin voters 3": false, "admin force-release a": false, "snapshot save file": false,
 	} {
 		wantCode, _, _ := typed(strings.Fields(command)...)

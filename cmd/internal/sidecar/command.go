@@ -167,7 +167,7 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.Var(&words{to: &o.Join}, "join", "agents to join, as host[:port] (default port: --gossip-port, or 7953 for a tenant); retried forever")
 	s.IntVar(&o.Expect, "expect", o.Expect, "initial number of voters: 1, 3 or 5; the same on every agent")
 	s.Var(&words{to: &o.Initial}, "initial", "names of the initial voters; the same on every agent (default: any)")
-	s.BoolVar(&o.JoinOnly, "join-only", o.JoinOnly, "join a cluster, but never help to found one; set it on every agent once the cluster runs")
+	s.BoolVar(&o.JoinOnly, "join-only", o.JoinOnly, "join a cluster, and found one only when raftlock admin init says so; set it on every agent in production")
 	s.StringVar(&o.Role, "role", o.Role, "auto (may become a voter), forwarder (never votes) or tenant (not trusted: no key, no gossip)")
 	s.StringVar(&o.TokenFile, "token-file", o.TokenFile, "for --role tenant: file with the tenant's login token, read at each connect")
 	s.Var(&words{to: &o.ServerPins}, "server-pin", "for --role tenant: the servers' certificates, each as sha256:HEX")

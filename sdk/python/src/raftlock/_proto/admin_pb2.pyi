@@ -173,6 +173,24 @@ class ForgetFounderResponse(_message.Message):
     __slots__ = []
     def __init__(self) -> None: ...
 
+class InitRequest(_message.Message):
+    __slots__ = ["look"]
+    LOOK_FIELD_NUMBER: _ClassVar[int]
+    look: bool
+    def __init__(self, look: bool = ...) -> None: ...
+
+class InitResponse(_message.Message):
+    __slots__ = ["cluster_id", "expect", "voters", "waits_for"]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    EXPECT_FIELD_NUMBER: _ClassVar[int]
+    VOTERS_FIELD_NUMBER: _ClassVar[int]
+    WAITS_FOR_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: str
+    expect: int
+    voters: _containers.RepeatedScalarFieldContainer[str]
+    waits_for: str
+    def __init__(self, voters: _Optional[_Iterable[str]] = ..., expect: _Optional[int] = ..., waits_for: _Optional[str] = ..., cluster_id: _Optional[str] = ...) -> None: ...
+
 class ListTenantSidecarsRequest(_message.Message):
     __slots__ = ["tenant"]
     TENANT_FIELD_NUMBER: _ClassVar[int]

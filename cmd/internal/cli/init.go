@@ -1,0 +1,123 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+)
+
+// initTimeout is the default of init's --timeout. It covers a first voter that is still booting.
+const initTimeout = 2 * time.Minute
+
+// initWarning is printed before a cluster is founded.
+const initWarning = `The new cluster has no locks, and its tokens start at 1.
+If there was an earlier cluster, all its hosts must be gone. One that is only down or out of reach would grant the same locks.
+Run this by hand, once. In a hook or playbook that runs again, it would found a second cluster when hosts are rebuilt.`
+
+func newInit(a *admin) *cobra.Command {
+	var yes bool
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use:   "init",
+		Short: "Found a cluster of agents that wait with join-only",
+		Long: `Run it on any of the first voters, at a first start, or if no agent of the cluster survives.
+It says what it will do, asks, and waits for the other first voters and for a leader.
+On an agent that has a cluster or sees one, it fails.
+
+Danger: if hosts of an earlier cluster are only down or out of reach, two clusters grant the
+same locks. So never put it into a hook or playbook that runs again.
+
+Exit status 75: refused, or timed out; the output says what to do. If the command loses its
+connection, the outcome is unknown: run it again.`,
+		Example:           "  raftlock admin init",
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		PreRun:            a.warnOfIgnoredSocket,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			a.timeout = timeout
+			if err := a.planInit(cmd); err != nil {
+				return err
+			}
+			if !yes && !confirmed(cmd, "Is this a first start, or are all hosts of the earlier cluster gone? Type yes to found a cluster: ") {
+				return exit(exitcode.Usage, errors.New("nothing was done; this command needs confirmation: pass --yes, or type yes at a terminal"))
+			}
+			ctx, done := interruptible(cmd.Context())
+			defer done()
+			cmd.SetContext(ctx)
+			return withSignalStatus(ctx, a.foundCluster(cmd))
+		},
+	}
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip confirmation")
+	durationVar(cmd.Flags(), &timeout, "timeout", "", initTimeout, "how long to wait for the first voters and a leader")
+	return cmd
+}
+
+// planInit prints what init will do. It fails if the agent would refuse.
+func (a *admin) planInit(cmd *cobra.Command) error {
+	var plan *raftlockv1.InitResponse
+	err := a.callInit(cmd, &raftlockv1.InitRequest{Look: true}, func(r *raftlockv1.InitResponse) { plan = r })
+	if err != nil {
+		return err
+	}
+	voters := plain(strings.Join(plan.GetVoters(), ", "))
+	if missing := int(plan.GetExpect()) - len(plan.GetVoters()); missing > 0 {
+		voters += fmt.Sprintf(", and %d more that this agent does not see yet", missing)
+	}
+	out := cmd.OutOrStdout()
+	if a.json {
+		out = cmd.ErrOrStderr()
+	}
+	_, err = fmt.Fprintf(out, "This founds a new cluster. Its first voters: %s.\n%s\n", voters, initWarning)
+	return err
+}
+
+// foundCluster gives the order, prints what it waits for, and then prints the result.
+func (a *admin) foundCluster(cmd *cobra.Command) error {
+	var id string
+	err := a.callInit(cmd, &raftlockv1.InitRequest{}, func(r *raftlockv1.InitResponse) {
+		if id = r.GetClusterId(); id == "" {
+			_, _ = fmt.Fprintln(cmd.ErrOrStderr(), plain(r.GetWaitsFor()))
+		}
+	})
+	failure, failed := errors.AsType[*exitError](err)
+	switch {
+	case failed && status.Code(failure.err) == codes.FailedPrecondition: // the agent has said what the outcome is
+		return err
+	case failed && id != "":
+		return exit(failure.code, fmt.Errorf("cluster %s was founded, but the command ended before it had a leader: %w", plain(id), failure.err))
+	case failed:
+		return exit(failure.code, fmt.Errorf("the outcome is unknown: the cluster may have been founded, or appear when this agent runs again. "+
+			"To find out, keep the agent's data, and run this command again. The cause: %w", failure.err))
+	case a.json:
+		return printJSON(cmd.OutOrStdout(), map[string]string{"cluster_id": id})
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "founded cluster %s, which has a leader\n", plain(id))
+	return err
+}
+
+// callInit makes one call of Init within --timeout, and passes each response to handle.
+func (a *admin) callInit(cmd *cobra.Command, req *raftlockv1.InitRequest, handle func(*raftlockv1.InitResponse)) error {
+	return a.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) error {
+		stream, err := c.Init(ctx, req)
+		for err == nil {
+			var r *raftlockv1.InitResponse
+			if r, err = stream.Recv(); err == nil {
+				handle(r)
+			}
+		}
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		return err
+	})
+}
