@@ -69,6 +69,7 @@ manual 8 raftlock-sidecar 'the agent of the distributed lock service RaftLock' r
 	  $EDITOR /etc/raftlock/sidecar.yaml  # name, bind, join, key-file: see docs
 	  systemctl daemon-reload
 	  systemctl enable --now raftlock.socket raftlock-admin.socket raftlock.service
+	  raftlock admin init                 # only at a cluster's first start, on one host
 
 	An agent that runs already goes on with the old program. To change it:
 	  systemctl daemon-reload

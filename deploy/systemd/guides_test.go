@@ -79,6 +79,9 @@ func TestInstallGuide(t *testing.T) {
 		h.must(step("systemctl enable")...)
 		h.must(step("usermod")...)
 	}
+	first.await(`raftlock admin init`, shell("! raftlock status")...)
+	found := strings.TrimSpace(blockWith(t, "install.md", "admin init")) + " --yes"
+	hosts[2].must(shell(found)...)
 	var leader, other *host
 	for i, h := range hosts {
 		if strings.Contains(h.await(`healthy: +yes`, step("raftlock status")...), "leader:   host"+strconv.Itoa(i+1)) || leader == nil {
@@ -93,10 +96,6 @@ func TestInstallGuide(t *testing.T) {
 	other.await(`(?s)token: +`+token+`\b.*it works`, step("raftlock get")...)
 	leader.must(step("systemctl start")...)
 	other.await(`healthy: +yes`, "raftlock", "status")
-
-	settings := other.must("cat", "/etc/raftlock/sidecar.yaml") + "\n" + blockWith(t, "install.md", "join-only:")
-	other.write("/etc/raftlock/sidecar.yaml", settings)
-	other.await(`join-only: true`, shell("raftlock-sidecar config check && raftlock-sidecar config show")...)
 }
 
 // A container that mounts the socket as containers.md says sees nothing else of the host, and keeps

@@ -5,35 +5,24 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/raftlock/raftlock/tests/devagent"
 )
 
-// Some pages show a command or a settings file for each of three hosts. This test uses
-// it on three addresses of this host, and must get a cluster of three agents.
+// Some pages show a settings file for three hosts, and the command that founds their cluster. This test uses
+// both on three addresses of this host, and must get a cluster of three agents.
 func TestFirstStartOnHosts(t *testing.T) {
-	n := 0
-	for _, page := range pages(t) {
-		for _, b := range blocks(page, read(t, page)) {
-			name, _ := b.mark("run by:")
-			if name == "TestFirstStartOnHosts" {
-				n++
-				t.Run(b.String(), func(t *testing.T) { firstStart(t, b, n) })
-			}
-		}
-	}
-	if n == 0 {
-		t.Error("no page says how to start on hosts")
+	for n, page := range []string{"docs/install.md", "docs/autoscaling.md"} {
+		t.Run(page, func(t *testing.T) {
+			t.Parallel()
+			firstStart(t, page, n)
+		})
 	}
 }
 
-// own matches the parts that differ from host to host.
-var own = regexp.MustCompile(`(bind:? 10\.0\.0\.|name: host)1( |\n)`)
-
-func firstStart(t *testing.T, b block, n int) {
+func firstStart(t *testing.T, page string, n int) {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "rlh") // short: a socket's path has a bound
 	if err != nil {
@@ -45,29 +34,45 @@ func firstStart(t *testing.T, b block, n int) {
 	pid := os.Getpid()
 	network := fmt.Sprintf("127.%d.%d.", 1+pid/250%250, 1+(pid+n)%250)
 	key := makeKey(t, dir)
-	var sockets []string
+	var hosts []shell
 	for host := 1; host <= 3; host++ {
 		at := func(name string) string { return filepath.Join(dir, fmt.Sprint(host, name)) }
-		text := own.ReplaceAllString(b.text, fmt.Sprint("${1}", host, "${2}"))
-		text = strings.NewReplacer("10.0.0.", network, "/etc/raftlock/cluster.key", key).Replace(text)
-		cmd := exec.Command("bash", "-c", text)
-		cmd.Env = append(os.Environ(), fmt.Sprintf("RAFTLOCK_NAME=host%d", host))
-		if b.language == "yaml" {
-			if err := os.WriteFile(at(".yaml"), []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			cmd = exec.Command(filepath.Join(bin, "raftlock-sidecar"), "--config", at(".yaml"))
-			cmd.Env = os.Environ()
+		name, address := fmt.Sprint("host", host), fmt.Sprint(network, host)
+		settings := strings.NewReplacer(
+			"name: host1", "name: "+name,
+			"bind: 10.0.0.1", "bind: "+address,
+			"10.0.0.0/16", address,
+			"10.0.0.", network,
+			"raftlock.internal", fmt.Sprintf("%[1]s1, %[1]s2, %[1]s3", network),
+			`":7952"`, address+":7952",
+			"/etc/raftlock/cluster.key", key,
+		).Replace(blockContaining(t, page, "expect:"))
+		if err := os.WriteFile(at(".yaml"), []byte(settings), 0o600); err != nil {
+			t.Fatal(err)
 		}
-		cmd.Env = append(cmd.Env, "PATH="+bin+":"+os.Getenv("PATH"), "RAFTLOCK_DATA_DIR="+at("data"), "RAFTLOCK_SOCKET="+at(".sock"), "RAFTLOCK_ADMIN_SOCKET="+at("a.sock"))
-		devagent.Run(t, cmd)
-		sockets = append(sockets, at(".sock"))
+		env := append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "RAFTLOCK_NAME="+name,
+			"RAFTLOCK_DATA_DIR="+at("data"), "RAFTLOCK_SOCKET="+at(".sock"), "RAFTLOCK_ADMIN_SOCKET="+at("a.sock"))
+		agent := exec.Command(filepath.Join(bin, "raftlock-sidecar"), "--config", at(".yaml"))
+		agent.Env = env
+		devagent.Run(t, agent)
+		hosts = append(hosts, func(command string) *exec.Cmd {
+			cmd := exec.Command("bash", "-c", command)
+			cmd.Env = env
+			return cmd
+		})
 	}
-	for _, socket := range sockets {
-		tool := filepath.Join(bin, "raftlock") + " --socket " + socket
-		script := tool + " run --wait 60s ready -- true; until " + tool + " status; do :; done"
-		if out, err := ends(exec.Command("bash", "-c", script)); err != nil || !strings.Contains(string(out), "3 voters, 3 there") {
-			t.Errorf("%s: %v\n%s", b, err, out)
+	want := func(on shell, command, text string) {
+		t.Helper()
+		if out, err := ends(on(command)); err != nil || !strings.Contains(string(out), text) {
+			t.Fatalf("%s: want %q, got %v:\n%s", command, text, err, out)
 		}
+	}
+	for _, on := range hosts {
+		want(on, "until raftlock status 2>&1 | grep 'admin init'; do sleep 0.1; done", "only at a first start")
+	}
+	found := strings.TrimPrefix(strings.TrimSpace(blockContaining(t, page, "admin init")), "sudo ")
+	want(hosts[1+n], found+" --yes", "which has a leader")
+	for _, on := range hosts {
+		want(on, "raftlock run --wait 60s ready -- true; until raftlock status; do :; done", "3 voters, 3 there")
 	}
 }
