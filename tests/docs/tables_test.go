@@ -85,16 +85,16 @@ var flagName = regexp.MustCompile("(?:^|[\\s`(/])--([a-z][a-z-]+)")
 // others are flags of programs that do not belong to RaftLock.
 var others = []string{
 	"unix-socket", "fail-with-body", "silent", "no-progress-meter", "data", "header", "max-time", // curl
-	"detach", "env", "input", "init", "volume", "volumes", "group-add", "format", "network", // docker
+	"detach", "env", "env-file", "input", "init", "volume", "volumes", "group-add", "format", "network", // docker
 	"preload", "install-links", "allow-downgrades", // gunicorn, npm, apt
-	"ignore-daemonsets", "delete-emptydir-data", "patch-file", // kubectl drain and patch
+	"ignore-daemonsets", "delete-emptydir-data", // kubectl drain
 	"max-surge", "max-unavailable", "no-index", "find-links", "save-dev", // gcloud, pip, npm
 	"append", "groups", // usermod
 	"initgroups", "group", "clear-groups", // gunicorn, setpriv
 	"global",                                // git config
 	"now", "since", "strict", "build", "rm", // systemctl, journalctl, mypy, docker
 	"from-file", "for", "labels", "restart", "image", "image-pull-policy", "command", "dry-run", "local", "external-name", "cert", "key", // kubectl
-	"set", "set-json", "create-namespace", "reset-then-reuse-values", "force-conflicts", "take-ownership", "server-side", // helm
+	"set", "set-json", "create-namespace", "force-conflicts", "take-ownership", "server-side", // helm
 	"disable-triggers", "routines", "init-command", "liquibase", "changeset", // pg_dump, mysqldump, mysql, Liquibase
 	"enable-feature",                // prometheus
 	"without-lock", "without-guard", // examples

@@ -57,7 +57,7 @@ func TestGroupOfALabeledPod(t *testing.T) {
 
 func TestOwnCertificate(t *testing.T) {
 	s := newSite(t, "test-certificate")
-	want := s.follow("kubernetes.md", "Argo CD")
+	want := s.follow("install-other.md", "Create the Secrets")
 	s.sh("helm install raftlock deploy/helm/raftlock -n $NS --set-json 'tenants.test-certificate-team={}' " +
 		"--set existingSecret=raftlock,tenantsCertificate.existingSecret=raftlock-tenants," + noPods)
 	if pin := s.sh("k get configmap raftlock-tenants -o jsonpath={.data.pin}"); pin == "" || !strings.HasSuffix(want, pin) {

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// production is the value in the install command of the manual.
-const production = "nodes.noMajority=true"
+// production is the layout in the values file of the manual.
+const production = "nodes: {noMajority: true}"
 
 // A layout is a row of the table in docs/kubernetes.md, with the fewest nodes that the row allows.
 type layout struct {
@@ -23,7 +23,7 @@ type layout struct {
 	volumes, values       string
 }
 
-var layoutRow = regexp.MustCompile("(?m)^\\| (\\d) [^|]*\\| (\\w+)[^|]* \\| `?([^|`]*)`? \\| (.*) \\|$")
+var layoutRow = regexp.MustCompile(`(?m)^\| (\d) [^|]*\| (\w+)[^|]* \| ([^|]*) \| (.*) \|$`)
 
 func layouts(t *testing.T) (all []layout) {
 	s := &site{T: t}
@@ -31,8 +31,9 @@ func layouts(t *testing.T) (all []layout) {
 	for _, row := range layoutRow.FindAllStringSubmatch(table, -1) {
 		nodes, err := strconv.Atoi(row[1])
 		s.must(err)
-		l := layout{nodes: nodes, voters: 5, mayDie: 1, volumes: row[2], values: row[3]}
-		if strings.Contains(l.values, "voters=3") {
+		values := strings.NewReplacer("` and `", "\n", "`", "").Replace(row[3])
+		l := layout{nodes: nodes, voters: 5, mayDie: 1, volumes: row[2], values: values}
+		if strings.Contains(l.values, "voters: 3") {
 			l.voters = 3
 		}
 		if strings.Contains(row[4], "any two nodes") {
@@ -61,7 +62,7 @@ func TestNodesOfEachLayout(t *testing.T) {
 }
 
 func (s *site) tryOneNode() {
-	s.sh(s.steps("kubernetes.md", "Install")[1])
+	s.follow("kubernetes.md", "A trial")
 	s.firstLock("raftlock-0")
 	s.awaitWarning("node1")
 	s.power("crash", "node1")
@@ -71,19 +72,21 @@ func (s *site) tryOneNode() {
 	s.awaitReady(5)
 
 	// The value for production stalls a rollout here.
-	s.sh("helm upgrade raftlock deploy/helm/raftlock -n $NS --reset-then-reuse-values --set " + production)
+	s.saveValues()
+	s.editValues(production)
+	s.sh("helm upgrade raftlock deploy/helm/raftlock -n $NS -f " + valuesFile)
 	s.until("k get pod raftlock-4 -o jsonpath={.status.conditions} | grep 'topology spread'")
 	const others = "k get pod raftlock-{0..3} -o 'jsonpath={.items[*].metadata.uid}'"
 	before := s.sh(others)
-	s.follow("kubernetes-operate.md", "A voter stays Pending")
+	s.changeValues("nodes: null")
 	if s.sh(others) != before {
-		s.Error("the rollback has restarted other voters")
+		s.Error("taking the value out has restarted other voters")
 	}
 	s.refuses("kubectl drain node1 --ignore-daemonsets --delete-emptydir-data --timeout 15s", "disruption budget")
 }
 
 func (s *site) tryLayout(l layout) {
-	s.installForProduction(l.values + ",storage.className=" + l.volumes)
+	s.installForProduction(l.values + "\nstorage: {className: " + l.volumes + "}")
 	s.wantNoMajority(l.voters)
 	s.placeWorkers(s.nodes())
 	for _, node := range s.nodes() {
@@ -133,7 +136,8 @@ func TestNodesInUnevenZones(t *testing.T) {
 		s.drain(node)
 		s.wantNoMajority(5)
 	}
-	s.upgrade("--reset-then-reuse-values --set zones.required=true")
+	s.changeValues("zones: {required: true}")
+	s.wantJoinOnly()
 	s.wantNoMajority(5)
 	if p := s.placement(); len(p["node3"]) != 2 {
 		t.Errorf("the zones are not even: %v", p)
@@ -156,12 +160,15 @@ func TestNodesAfterAnUpgrade(t *testing.T) {
 	crowded := before.nodes()[0]
 	s.awaitWarning(crowded)
 
-	change, wait, _ := strings.Cut(s.steps("kubernetes-operate.md", "Change the layout")[0], "\n")
+	s.saveValues()
+	s.editValues(production + "\njoinOnly: true")
+	change, wait, _ := strings.Cut(s.steps("kubernetes-operate.md", "Change the values")[0], "\n")
 	s.sh(change)
 	stuck := before[crowded][1] // a rollout begins with the last pod
 	s.until("k get pod " + stuck + " -o jsonpath={.status.conditions} | grep 'topology spread'")
 	s.replaceVolumes(stuck)
 	s.sh(wait)
+	s.wantJoinOnly()
 	s.wantNoMajority(3)
 	s.awaitNoWarning()
 	s.noLockWasLost()
@@ -201,14 +208,16 @@ func TestNodesDieWithTheMajority(t *testing.T) {
 	}
 }
 
-// installForProduction runs the command of the manual with these values, and a tenant for the workers.
+// installForProduction follows the manual with these values for the layout, and a tenant for the workers.
 func (s *site) installForProduction(values string) {
 	s.Helper()
 	tenant := s.namespace + "-shop"
 	s.claim(tenant)
 	s.sh("kubectl create namespace " + tenant)
 	s.workersIn = []string{tenant}
-	s.sh(s.steps("kubernetes.md", "Install", production, values, "shop", tenant)[0])
+	s.writeValues(production, values, "shop", tenant)
+	s.follow("kubernetes.md", "Install the chart")
+	s.found()
 	s.awaitPolicy(tenant, "tenant")
 }
 

@@ -11,22 +11,18 @@ import (
 	"time"
 )
 
-// hasJoinOnly is the check of the production checklist.
-const hasJoinOnly = "k exec raftlock-0 -- raftlock-sidecar config show | grep '^join-only: true'"
-
 func TestPage(t *testing.T) {
 	s := newSite(t, "locks")
 	s.claim("shop")
-	install := s.steps("kubernetes.md", "Install")
-	if s.hasThreeNodes() {
-		s.sh(install[0])
-		s.wantNoMajority(5)
-	} else {
-		s.sh(install[1])
+	s.writeValues()
+	if !s.hasThreeNodes() {
+		s.editValues("nodes: null")
 	}
-	s.follow("kubernetes.md", "Check that it works")
-	s.follow("kubernetes.md", "Set joinOnly")
-	s.sh(hasJoinOnly)
+	s.follow("kubernetes.md", "Install the chart")
+	s.found()
+	if s.hasThreeNodes() {
+		s.wantNoMajority(5)
+	}
 
 	const page = "kubernetes-sidecar.md"
 	check := func() {
@@ -64,20 +60,35 @@ func TestPage(t *testing.T) {
 	}
 }
 
+// writeKustomization follows the manual, but leaves out the layout if there are too few nodes for it.
+func (s *site) writeKustomization() {
+	s.Helper()
+	steps := s.steps("install-other.md", "Write a kustomization")
+	s.sh(steps[0])
+	if !s.hasThreeNodes() {
+		steps[1] = strings.Replace(steps[1], "  - path: no-majority.yaml\n", "", 1)
+	}
+	s.write("voters/kustomization.yaml", steps[1])
+}
+
 func TestWithoutHelm(t *testing.T) {
 	s := newSite(t, "test-manifests")
-	steps := s.steps("kubernetes.md", "Without Helm")
-	s.sh(steps[0])
-	s.sh("k wait job/reporter --for condition=Complete --timeout 5m")
+	s.writeKustomization()
+	s.follow("install-other.md", "Apply it")
+	s.found()
+	s.sh("k apply -f deploy/kubernetes/application.yaml; k wait job/reporter --for condition=Complete --timeout 5m")
 	s.sh("agent raftlock-0 status --json | grep -w " + s.placement().nodes()[0])
+
+	// Both patches outlast an upgrade, which here goes to another name of the same image.
+	s.sh("sed -i 's/newTag: [0-9.]*/newTag: latest/' voters/kustomization.yaml")
+	s.sh(s.blocks("upgrade.md")[0])
+	s.sh("k get pod raftlock-0 -o jsonpath={.spec..image} | grep -x raftlock:latest")
+	s.wantJoinOnly()
 	if s.hasThreeNodes() {
-		s.sh(steps[1])
 		s.wantNoMajority(5)
-		// The rule outlasts the next upgrade.
-		s.sh("k apply -f deploy/kubernetes/voters.yaml; k get statefulset raftlock -o jsonpath={..minDomains} | grep -x 5")
+		s.sh("k get statefulset raftlock -o jsonpath={..minDomains} | grep -x 5")
+		s.sh("k get statefulset raftlock -o jsonpath={..topologySpreadConstraints} | grep topology.kubernetes.io/zone")
 	}
-	s.sh(steps[2])
-	s.sh("k apply -f deploy/kubernetes/voters.yaml; k get statefulset raftlock -o yaml | grep 'name: RAFTLOCK_JOIN_ONLY'; " + hasJoinOnly)
 
 	// Without the Secret, a pod's events name it.
 	s.sh("k delete secret raftlock; k delete pod raftlock-4")
@@ -100,11 +111,11 @@ func TestKeyRotation(t *testing.T) {
 
 func TestScaling(t *testing.T) {
 	s := newSite(t, "test-scaling")
-	values, settle := "--set "+production, s.wantNoMajority
+	values, settle := production, s.wantNoMajority
 	if clusterState == "" { // its volumes may not be movable
 		values, settle = "", s.awaitReady
 	}
-	s.install(values)
+	s.installWithValues(values)
 	s.startWorkers(3, defaultTTL)
 
 	s.sh("k scale statefulset raftlock --replicas 3; k wait pod raftlock-3 raftlock-4 --for delete --timeout 5m")
@@ -115,13 +126,17 @@ func TestScaling(t *testing.T) {
 	s.awaitReady(5)
 
 	blocks := s.blocks("kubernetes-operate.md")
+	s.editValues("voters: 3")
 	s.sh(blocks[0])
 	settle(3)
+	s.wantJoinOnly()
 	s.must(s.hasVoters(3))
 	s.replacePod("raftlock-1", false)
 	settle(3)
+	s.editValues("voters: 5")
 	s.sh(blocks[1])
 	settle(5)
+	s.wantJoinOnly()
 	s.await(patience, func() error { return s.hasVoters(5) })
 	s.noLockWasLost()
 }
@@ -137,6 +152,8 @@ func TestOneVoterGrows(t *testing.T) {
 		t.Errorf("that is more than %s", notCached)
 	}
 	cluster := s.status().ClusterID
+	s.saveValues()
+	s.editValues("voters: 3")
 	s.sh(s.steps("kubernetes-operate.md", "Change the number of voters", "5", "3")[1])
 	s.await(patience, func() error { return s.hasVoters(3) })
 	s.replacePod("raftlock-0", true)
@@ -166,16 +183,21 @@ const loseEveryVolume = "k scale statefulset raftlock --replicas 0; k delete pvc
 
 func TestRestoreOnNewVolumes(t *testing.T) {
 	s := newSite(t, "test-restore")
-	s.install("--set voters=3")
-	s.follow("kubernetes.md", "Set joinOnly")
-	token := s.newToken()
-	s.follow("kubernetes-operate.md", "Save a backup")
-	s.sh(loseEveryVolume)
-	s.until("(agent raftlock-0 status || true) | grep -e --join-only")
-	s.sh("cp locks-*.snap locks.snap")
-	s.follow("dead-node.md", "Every volume is lost")
-	s.until("agent raftlock-0 status")
-	s.wantTokenAbove(token + 1_000_000) // a restore makes tokens jump, and an empty cluster does not
+	s.installWithValues("voters: 3")
+	for range 2 { // a restored cluster can be lost too
+		token := s.newToken()
+		s.sh("rm -f locks-*.snap")
+		s.follow("kubernetes-operate.md", "Save a backup")
+		s.sh(loseEveryVolume)
+		s.awaitRunning()
+		s.until("(agent raftlock-0 status || true) | grep 'raftlock admin init'")
+		s.answerYes(s.steps("dead-node.md", "Found a new cluster")[0])
+		s.sh("cp locks-*.snap locks.snap")
+		s.follow("dead-node.md", "Restore a backup")
+		s.until("agent raftlock-0 status")
+		s.wantTokenAbove(token + 1_000_000) // a restore makes tokens jump, and an empty cluster does not
+		s.wantJoinOnly()
+	}
 }
 
 // Sidecars with the key outlive the volumes. The voters lose them twice: first with the chart's defaults and no
@@ -199,11 +221,14 @@ func TestEmptiedVotersJoinTheSurvivors(t *testing.T) {
 	s.until("agent raftlock-0 status")
 	s.wantTokenAbove(token)
 
-	s.follow("kubernetes.md", "Set joinOnly")
+	s.saveValues()
+	s.changeValues("joinOnly: true")
+	s.wantJoinOnly()
 	s.follow("kubernetes-operate.md", "Save a backup")
 	token = lose()
+	s.refuses("agent raftlock-0 admin init --yes", "exit code 75")
 	s.sh("cp locks-*.snap locks.snap")
-	s.sh(s.steps("dead-node.md", "Every volume is lost")[1])
+	s.follow("dead-node.md", "Restore a backup")
 	s.until("agent raftlock-0 status")
 	s.wantTokenAbove(token)
 }
@@ -222,9 +247,16 @@ func TestUpgrade(t *testing.T) {
 		raftlock-sidecar key new | k create secret generic raftlock --from-file raftlock.key=/dev/stdin
 		k apply -f voters.yaml; k rollout status statefulset raftlock --timeout 5m; k apply -f application.yaml`)
 	s.checkWorkers(3)
+	s.writeKustomization()
+	s.writeValues()
+	s.editValues("tenants: null")
+	if !s.hasThreeNodes() {
+		s.editValues("nodes: null")
+	}
 	for _, script := range s.blocks("upgrade-notes.md") {
 		s.sh(script)
 		s.awaitReady(5)
+		s.wantJoinOnly()
 		s.must(s.hasVoters(5))
 	}
 	s.noLockWasLost()
@@ -240,16 +272,31 @@ func TestUpgradeOfTheChart(t *testing.T) {
 	const key = `k get secret raftlock -o jsonpath={.data}`
 	before := s.sh(key)
 
-	s.follow("upgrade.md", "In Kubernetes")
+	blocks := s.blocks("upgrade.md")
+	upgrade, rollBack := blocks[0], blocks[1]
+	s.saveValues()
+	s.editValues("image: {tag: 0.15.0}")
+	s.sh(upgrade)
 	s.until(`k run probe --image none --labels raftlock.dev/sidecar=true --dry-run=server -o yaml | grep raftlock:0.15.0`)
 	s.sh("k scale deployment worker --replicas 3")
 	s.noLockWasLost()
 	s.wantRoles(s.namespace, "forwarder", "forwarder", "forwarder")
 	s.must(s.hasVoters(3))
 
-	s.follow("kubernetes.md", "Set joinOnly")
-	s.follow("upgrade.md", "Roll back in Kubernetes", "<REVISION>", "1")
-	s.sh("k get pod raftlock-0 -o jsonpath={.spec..image} | grep -x raftlock:0.3.0")
+	// The setting outlasts a rollback, and the next upgrade.
+	s.changeValues("joinOnly: true")
+	s.editValues("image: {tag: 0.3.0}")
+	s.sh(rollBack)
+	const isOld = "k get pod raftlock-0 -o jsonpath={.spec..image} | grep -x raftlock:0.3.0"
+	s.sh(isOld)
+	s.noLockWasLost()
+	s.must(s.hasVoters(3))
+	s.editValues("image: {tag: 0.15.0}")
+	s.sh(upgrade)
+	s.wantJoinOnly()
+
+	// Scripts for older releases use Helm's own rollback.
+	s.sh("helm rollback raftlock 1 -n $NS; k rollout status statefulset raftlock --timeout 10m; " + isOld)
 	s.noLockWasLost()
 	s.must(s.hasVoters(3))
 	if s.sh(key) != before {
@@ -261,15 +308,17 @@ func TestMoveToATenant(t *testing.T) {
 	s := newSite(t, "test-move")
 	s.claim("billing")
 	blocks := s.blocks("kubernetes-tenants.md")
-	move, finish := blocks[0], blocks[1]
-	s.install("--set voters=3")
+	values, move, finish := blocks[0], blocks[1], blocks[2]
+	s.installWithValues("voters: 3")
 	s.sh("kubectl create namespace billing")
+	s.editValues("sidecar: {namespaces: [billing]}")
 	s.follow("kubernetes-sidecar.md", "Sidecars with the key")
 	s.awaitPolicy("billing", "forwarder")
 	s.labelWorkers("billing", 2, "-own=invoices/POD", "-turn=report")
 	s.checkWorkers(2)
 
 	s.refuses(`helm upgrade raftlock deploy/helm/raftlock -n $NS --set voters=3 --set-json 'tenants.billing={}'`, "set prefix")
+	s.editValues(values)
 	s.sh(move)
 	s.awaitPolicy("billing", "tenant")
 	s.sh("kubectl -n billing scale deployment worker --replicas 3")
@@ -279,7 +328,10 @@ func TestMoveToATenant(t *testing.T) {
 		t.Errorf("names have changed:\n%s", held)
 	}
 
+	s.editValues("networkPolicy: null")
 	s.sh(finish)
+	s.sh("k get networkpolicy raftlock")
+	s.wantJoinOnly()
 	s.until("test $(kubectl -n billing get pods -o name | wc -l) = 3")
 	s.checkWorkers(3)
 	s.wantRoles("billing", "tenant", "tenant", "tenant")

@@ -26,7 +26,7 @@ func TestTenants(t *testing.T) {
 		s.claim(namespace)
 		s.sh("kubectl create namespace " + namespace)
 	}
-	s.install(`--set 'tenants.team-a.locks={team-a/,shared/},tenants.team-b.locks={team-b/,shared/}'`)
+	s.installWithValues("tenants: {team-a: {locks: [team-a/, shared/]}, team-b: {locks: [team-b/, shared/]}}")
 	const pin = "k get configmap raftlock-tenants -o jsonpath={.data.pin}"
 	pinned := s.sh(pin)
 
@@ -54,16 +54,18 @@ func TestTenants(t *testing.T) {
 	s.refuses(stranger+"run --wait 30s report -- raftlock version", "the namespace team-c belongs to no tenant")
 
 	// A new annotation restarts the voters, one after another.
-	s.sh("helm upgrade raftlock deploy/helm/raftlock -n $NS --reset-then-reuse-values --set podAnnotations.restarted=once")
-	s.sh("k rollout status statefulset raftlock --timeout 8m")
+	s.changeValues("podAnnotations: {restarted: once}")
 	t.Logf("no lock was lost; the longest pause between two grants was %s", s.checkWorkers(2))
 	if now := s.sh(pin); now != pinned {
 		t.Errorf("the upgrade changed the pin from %s to %s", pinned, now)
 	}
 
 	// Running voters take a change of the tenants.
-	s.sh(`helm upgrade raftlock deploy/helm/raftlock -n $NS --reset-then-reuse-values --set tenants.team-b=null`)
-	s.follow("kubernetes-tenants.md", "Add a tenant", "shop", "team-c")
+	s.changeValues("tenants: {team-b: null}")
+	add := s.steps("kubernetes-tenants.md", "Add a tenant", "shop", "team-c")
+	s.editValues(add[0])
+	s.sh(add[1])
+	s.wantJoinOnly()
 	s.until(stranger + "run --wait 30s report -- raftlock version")
 	s.until("kubectl -n team-b exec deployment/worker -c raftlock -- raftlock status | grep 'team-b belongs to no tenant'")
 	s.sh("agent raftlock-0 ls | grep team-a/report")

@@ -10,8 +10,9 @@ imagePullSecrets: [] # a pod with a sidecar uses its own
 # 1, 3 or 5. To change it later, see "Change the number of voters" in docs/kubernetes-operate.md.
 voters: 5
 
-# Set this once the cluster runs. Voters that lose their volumes then never found a second one.
-# A first install with it waits for ever. Images of 0.13.0 and older ignore it in silence.
+# For production, set this in your values file from the first install on, and found the cluster once
+# with "raftlock admin init". Voters that lose their volumes then never found a second one by
+# themselves. Images of 0.13.0 and older ignore it in silence.
 joinOnly: false
 
 # The namespaces of applications. Their sidecars have no key, and reach only the locks listed here.
