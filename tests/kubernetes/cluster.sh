@@ -21,7 +21,7 @@ shopt -s nullglob
 
 # Node N has the address 10.87.0.N, and its pods are in 10.88.N.0/24.
 readonly self=$(realpath "$0") control_ip=10.87.0.254
-readonly movable_volumes=150 local_volumes=15 # none is used twice
+readonly movable_volumes=180 local_volumes=15 # none is used twice
 readonly controllers=(cpu cpuacct cpuset memory devices freezer blkio pids name=systemd)
 
 die() { echo "cluster.sh: $*" >&2 && exit 1; }
