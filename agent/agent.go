@@ -106,6 +106,7 @@ func New(cfg Config) (*Agent, error) {
 		Places: func() []string { return a.router.Voters() }, Audit: a.tenantAudit(), Tenants: cfg.Tenants.entries(),
 		NameOf: a.nameOf, Alone: a.names.Alone, ReplaceAfter: cfg.ReplaceAfter, FirstVoters: a.bootstrap.FirstVoters,
 		ExpectsOthers: func() bool { return cfg.Joins && !a.foundNobody.Load() },
+		Rival:         func() string { return a.recovery.RivalFound() },
 		ReplaceSooner: cfg.ReplaceSooner, PreferLeader: cfg.PreferLeader, HoldsExpired: cfg.Metrics.HoldsExpired,
 		Open: cfg.Open, Space: a.vitals.MeasureSpace, Transport: cfg.Transport, Consensus: a.consensus(),
 	})
@@ -163,6 +164,7 @@ func (a *Agent) report(b *linkpb.Beat) {
 // answered handles the answer to a heartbeat.
 func (a *Agent) answered(b *linkpb.BeatAnswer) {
 	a.raft.Heard(b)
+	a.recovery.HearRival(b.Rival)
 	a.startup.heard(cmp.Or(a.awaitsDirectLink(), b.Awaits, a.awaitsVerification(b), a.awaitsPaths(b)))
 	a.member.Heard(a.router.Leader().Term, b)
 }
@@ -300,6 +302,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	part("remember peers", a.peers.Remember)
 	part("search peers", a.peers.Search)
 	part("recovery", a.recovery.Watch)
+	part("rivals", a.recovery.WatchRivals)
 	part("membership", a.member.Run)
 	part("vitals", func(ctx context.Context) error { return a.vitals.Run(ctx, func() bool { return a.Node() != nil }) })
 	group.Go(func() { a.EndOrphans(ctx, a.cfg.Name) })

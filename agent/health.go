@@ -18,6 +18,7 @@ const survivorAfter = 30 * time.Second
 func (a *Agent) Problems() problem.List {
 	list, boot := a.cfg.Problems.List(), a.bootstrap.Status()
 	list[problem.Duplicate] = a.duplicates.Problem()
+	list[problem.Rival] = a.recovery.RivalProblem()
 	list[problem.RecoveryWait], list[problem.Recovery] = a.recovery.Doing()
 	list[problem.RaftServer] = a.member.Problem()
 	if a.leaderReached() == "" {

@@ -2745,6 +2745,9 @@ type BeatAnswer struct {
 	Awaits string `protobuf:"bytes,5,opt,name=awaits,proto3" json:"awaits,omitempty"`
 	// Only for tenants: as in TenantWelcome.
 	Links uint32 `protobuf:"varint,6,opt,name=links,proto3" json:"links,omitempty"`
+	// The id of a cluster that goes back to the same founding, and has a leader too. Empty if the leader knows of
+	// none. Tenants and agents of older leaders never get it.
+	Rival string `protobuf:"bytes,7,opt,name=rival,proto3" json:"rival,omitempty"`
 	// How many entries the agent's replica has yet to apply, or 0 unless it lags. Leaders up to release
 	// 0.4.0 leave it unset.
 	Behind        *uint64 `protobuf:"varint,30,opt,name=behind,proto3,oneof" json:"behind,omitempty"`
@@ -2822,6 +2825,13 @@ func (x *BeatAnswer) GetLinks() uint32 {
 		return x.Links
 	}
 	return 0
+}
+
+func (x *BeatAnswer) GetRival() string {
+	if x != nil {
+		return x.Rival
+	}
+	return ""
 }
 
 func (x *BeatAnswer) GetBehind() uint64 {
@@ -6341,7 +6351,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\bproposed\x18\x02 \x01(\v2\x1a.raftlock.link.v1.ProposedH\x00R\bproposed\x122\n" +
 	"\x06notice\x18\x03 \x01(\v2\x18.raftlock.link.v1.NoticeH\x00R\x06notice\x125\n" +
 	"\x05query\x18\x04 \x01(\v2\x1d.raftlock.link.v1.QueryAnswerH\x00R\x05queryB\a\n" +
-	"\x05frame\"\xe6\x01\n" +
+	"\x05frame\"\xfc\x01\n" +
 	"\n" +
 	"BeatAnswer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x18\n" +
@@ -6351,7 +6361,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"membership\x12\x12\n" +
 	"\x04mark\x18\x04 \x01(\rR\x04mark\x12\x16\n" +
 	"\x06awaits\x18\x05 \x01(\tR\x06awaits\x12\x14\n" +
-	"\x05links\x18\x06 \x01(\rR\x05links\x12\x1b\n" +
+	"\x05links\x18\x06 \x01(\rR\x05links\x12\x14\n" +
+	"\x05rival\x18\a \x01(\tR\x05rival\x12\x1b\n" +
 	"\x06behind\x18\x1e \x01(\x04H\x00R\x06behind\x88\x01\x01B\t\n" +
 	"\a_behind\"\xbe\x04\n" +
 	"\bProposed\x12\x0e\n" +

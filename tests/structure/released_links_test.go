@@ -52,7 +52,7 @@ var releasedLinks = map[string]string{
 	"placement.md":       "spread-the-voters-over-machines",
 	"plain-locks.md":     "",
 	"protocol.md":        "",
-	"recover.md":         "data-that-cannot-be-used if-the-recovery-was-a-mistake when-the-majority-is-lost every-disk-is-lost no-agent-survives",
+	"recover.md":         "data-that-cannot-be-used if-the-recovery-was-a-mistake when-the-majority-is-lost every-disk-is-lost no-agent-survives if-the-old-cluster-returns",
 	"reference-cli.md":   "",
 	"regions.md":         "where-to-put-the-voters",
 	"schedulers.md":      "choose-the-minimum-time",

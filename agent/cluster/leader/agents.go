@@ -136,6 +136,9 @@ func (d *downlink) beatAnswer(number uint64) *linkpb.BeatAnswer {
 		return &linkpb.BeatAnswer{Number: number, Links: uint32(len(l.links))}
 	}
 	a.Behind = new(d.behind)
+	if l.rival != nil {
+		a.Rival = l.rival()
+	}
 	if d.heard.GetStarting() {
 		a.Awaits = d.awaits
 	}

@@ -34,12 +34,19 @@
 // [Recovery.Follow] moves the voter to the child, and [Recovery.Disown] lets it vote in the
 // parent. If the parent has a leader, the recovery was a mistake, and its voters start normally.
 //
+// # Rivals
+//
+// Voters that return together, and reach no agent of the child, do revive the parent. A *rival* is
+// a cluster that goes back to the same founding as this agent's own, and has a leader too. Each leader
+// looks for one ([Recovery.WatchRivals]), and tells its agents, which report it in their status and log.
+// No agent stops because of a rival: only an administrator knows whether the recovery was a mistake.
+//
 // # What it does not promise
 //
 // The agent can only count the voters that it reaches. If the others are alive behind a
 // cut network, there are two clusters afterwards, and both can grant one lock. Their
 // tokens differ, but resources that check tokens refuse the older cluster's holders.
 //
-// Goroutines: Watch runs on the caller's goroutine. Questions to other agents have
+// Goroutines: Watch and WatchRivals run on their callers' goroutines. Questions to other agents have
 // goroutines of their own, and each call waits for those that it started.
 package recovery

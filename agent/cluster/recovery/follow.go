@@ -16,7 +16,9 @@ import (
 // restarted. A Refusal means that nothing was changed.
 func (r *Recovery) Follow(ctx context.Context, clusterID string) (string, error) {
 	own, rec := r.cfg.ClusterID(), r.record()
-	switch {
+	switch rival := r.RivalProblem(); {
+	case rival != "":
+		return "", Refusal(rival)
 	case own == "":
 		return "", refuse("this agent belongs to no cluster yet: it joins one automatically as soon as it finds one")
 	case r.cfg.Reached():

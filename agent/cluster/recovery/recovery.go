@@ -83,6 +83,9 @@ type Recovery struct {
 	waits   atomic.Bool   // Recover is waiting for the old leases to expire
 	begins  atomic.Bool   // this agent is creating a new cluster; reported in surveys
 
+	// Each of these is a cluster id, or "". See RivalFound and HearRival.
+	rivalFound, rivalHeard atomic.Value
+
 	mu  sync.Mutex // guards the rest; never held during a save
 	rec record
 	// reached is when this agent last reached a leader, or when Watch was called. led is true if it

@@ -32,7 +32,7 @@ func (s *Server) lead(l *consensus.Leadership, state *fsm.State) consensus.Leade
 	log := s.cfg.Consensus.Log
 	started := leader.Start(leader.Config{
 		Leadership: l, Clock: s.cfg.Clock, Changes: s.changes, Log: log, Tracer: s.cfg.Tracer, Audit: s.cfg.Audit, Tenants: s.cfg.Tenants,
-		HoldsExpired: s.cfg.HoldsExpired,
+		HoldsExpired: s.cfg.HoldsExpired, Rival: s.cfg.Rival,
 	}, state)
 	ctx, cancel := context.WithCancel(context.Background()) // Deposed cancels it
 	work := &leading{

@@ -24,7 +24,7 @@ import (
 // ErrRunning is returned by Start if the server is already running, or its last Stop timed out.
 var ErrRunning = errors.New("the Raft server still runs")
 
-// Config is what New needs. All fields are required, except Tracer, Audit and HoldsExpired.
+// Config is what New needs. All fields are required, except Tracer, Audit, HoldsExpired and Rival.
 type Config struct {
 	// Name is this agent's name.
 	Name string
@@ -36,6 +36,8 @@ type Config struct {
 	Audit func(guard.Event)
 	// HoldsExpired is as in leader.Config.
 	HoldsExpired func(holds int)
+	// Rival is as in leader.Config.
+	Rival func() string
 	// Tenants is as in guard.Config.
 	Tenants func() []*tenants.Tenant
 

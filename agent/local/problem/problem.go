@@ -18,6 +18,7 @@ type Code int
 const (
 	DataDirectory Code = iota // it was deleted or replaced
 	Duplicate                 // another agent runs on a copy of the data directory
+	Rival                     // a recovered cluster and its old one both have a leader
 	RecoveryWait              // a recovery waits for the old leases to end
 	Recovery                  // a recovery needs an operator here
 	RaftServer                // the leader has added this agent, but its server cannot start
@@ -60,7 +61,7 @@ func (l List) warns(code Code, doing string) bool {
 	case RaftServer:
 		return l[Duplicate] == ""
 	case TwoClusters:
-		return l[Recovery] == "" && l[NoCluster] != doing // their texts name the clusters
+		return l[Rival] == "" && l[Recovery] == "" && l[NoCluster] != doing // their texts name the clusters
 	}
 	return true
 }

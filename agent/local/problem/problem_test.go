@@ -49,6 +49,8 @@ func TestHiddenProblemsWarnOnlyWithACauseOfTheirOwn(t *testing.T) {
 		{[]Code{AddressLost, Certificate, Isolated}, []Code{AddressLost}},
 		{[]Code{Duplicate, RaftServer, NoCluster}, []Code{Duplicate}},
 		{[]Code{DataDirectory, Duplicate, RaftServer}, []Code{DataDirectory, Duplicate}},
+		{[]Code{Rival, TwoClusters}, []Code{Rival}},
+		{[]Code{DataDirectory, Rival, TwoClusters}, []Code{DataDirectory, Rival}},
 		{[]Code{NoCluster, TwoClusters}, []Code{NoCluster}},
 		{[]Code{AddressLost, NoCluster, TwoClusters}, []Code{AddressLost, TwoClusters}},
 		{[]Code{TenantPrefix, TenantMemory, TenantToken}, []Code{TenantPrefix, TenantToken}},

@@ -13,6 +13,7 @@ import (
 var searchTerms = problem.List{
 	problem.DataDirectory: "was deleted or moved away",
 	problem.Duplicate:     "another agent runs on a copy of this data directory",
+	problem.Rival:         "more than one cluster grants locks",
 	problem.RecoveryWait:  "waits until the last lease",
 	problem.Recovery:      "the voters of this host's cluster were lost",
 	problem.RaftServer:    "its Raft server cannot start",
