@@ -375,5 +375,8 @@ func printRestore(w io.Writer, c *backup.Contents, present *raftlockv1.RecoverRe
 	if err == nil && !present.GetLeader() {
 		_, err = fmt.Fprintln(w, mayStillRun)
 	}
+	if err == nil {
+		_, err = fmt.Fprintln(w, "Locks that were taken after the backup are forgotten.\n"+unknownLeases)
+	}
 	return err
 }

@@ -189,6 +189,7 @@ func TestSnapshotRestore(t *testing.T) {
 		"nobody says yes": {[]string{file}, works, 64, "backup:           cluster c0ffee, up to log index 7, locks held: 1\npresent cluster:  new, with the agents n1, n2\nwill be lost:     locks held in the present cluster: 2\n", "pass --yes", ""},
 		"done":            {[]string{file, "--yes"}, works, 0, "a new cluster was made: lost-1-5a5a5a5a\nthese hosts follow: n2\n", "waits 30s for the last lease", done},
 		"for a script":    {[]string{file, "--yes", "--json"}, works, 0, `"cluster_id": "lost-1-5a5a5a5a"`, "", done},
+		"longer leases":   {[]string{file}, works, 64, unknownLeases, "", ""},
 		"a copy is left":  {[]string{file}, lost, 64, "n1 still has a copy of the locks. To keep it, run raftlock admin recover there", "", ""},
 		"refused":         {[]string{file, "--yes"}, &raftlockv1.RecoverResponse{Refusal: "n3 does not answer"}, 75, "", "raftlock: n3 does not answer\n", ""},
 		"hosts may run":   {[]string{file}, lost, 64, "make sure that these hosts are off", "", ""},
