@@ -1,12 +1,18 @@
 """Work that returns before it has run."""
 
 import asyncio
+import logging
+import threading
+import weakref
 from concurrent.futures import Future
+from unittest import mock
 
 import pytest
+from conftest import eventually
 
 import raftlock
 from raftlock import _election
+from raftlock._log import log_later
 
 
 @pytest.fixture(autouse=True)
@@ -15,6 +21,9 @@ def quick_campaigns(monkeypatch):
 
 
 def warnings_in(caplog):
+    ends = caplog.messages.count("the end")
+    log_later(logging.WARNING, "the end")  # it is written after all earlier lines
+    eventually(lambda: caplog.messages.count("the end") > ends)
     return [line for line in caplog.messages if "if it does the work" in line]
 
 
@@ -99,6 +108,41 @@ def test_an_async_election_warns_of_what_its_work_has_not_awaited(agent, caplog)
         assert await warnings_of(task, *harmless()) == 0
 
     asyncio.run(main())
+
+
+def test_a_blocked_handler_does_not_keep_the_lock(client, caplog, monkeypatch):
+    gate = threading.Event()
+    monkeypatch.setattr(logging.getLogger("raftlock"), "filters", [lambda _: gate.wait(60)])
+    try:
+        lead_once(client, "late/blocked", Future())
+        client.try_lock("late/blocked").release()
+    finally:
+        gate.set()
+    assert len(warnings_in(caplog)) == 1
+
+
+def test_an_async_election_neither_loads_nor_keeps_a_result(agent):
+    loads = mock.PropertyMock(return_value=int)
+    results = []
+
+    class Lazy:
+        __class__ = loads
+
+    async def work(_):
+        if results:
+            raise KeyError(results[0]())
+        result = Lazy()
+        results.append(weakref.ref(result))
+        return result
+
+    async def main():
+        async with raftlock.AsyncClient(agent.socket) as client:
+            await raftlock.AsyncElection(client, "late/lazy").run(work)
+
+    with pytest.raises(KeyError) as second_term:
+        asyncio.run(main())
+    assert loads.call_count == 0
+    assert second_term.value.args == (None,)
 
 
 def test_a_guard_warns_once_of_an_unfinished_future(caplog):

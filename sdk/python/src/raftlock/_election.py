@@ -307,6 +307,7 @@ class AsyncElection:
                         with campaigns.term(self._work):
                             result = await _lead(self._work, term, work)
                         client._sessions.late_work.check(result, "lock", self._name)
+                        del result  # or it would live until this process leads again
                     finally:
                         with contextlib.suppress(RaftLockError):  # the lock is lost, or the release goes on
                             await term.release()
