@@ -39,7 +39,8 @@ export class Client implements AsyncDisposable {
    * Waits for the lock, runs the work, unlocks, and resolves to the work's result. It rejects with the
    * work's own error if there is one, and else with LOST if the lock was lost before the work had ended.
    * Work that has used lock.signal also gets LOST after a revocation or close(), which abort that signal.
-   * It waits for a promise, but not for an Observable, a generator or a stream: finish those inside the work.
+   * It waits for a promise, but not for an array of promises, an Observable, a generator or a stream: finish those
+   * inside the work.
    */
   withLock<T>(name: string, options: LockOptions, work: Work<T>): Promise<Awaited<T>>;
   withLock<T>(name: string, work: Work<T>): Promise<Awaited<T>>;

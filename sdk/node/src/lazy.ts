@@ -1,4 +1,4 @@
-// Recognizes results whose code runs only when somebody consumes them, which is after the unlock.
+// Recognizes results whose code may run after the unlock, because it waits for a consumer or is not awaited.
 import { types } from 'node:util';
 
 /** If the work's result is lazy, returns what it is and how to finish it. It never throws, and calls no getter. */
@@ -6,6 +6,10 @@ export function describeLazy(result: unknown): { what: string; cure: string } | 
   try {
     // Any question to a proxy would run the application's code.
     if (typeof result !== 'object' || result === null || types.isProxy(result)) return undefined;
+    // This is what items.map(async ...) returns.
+    if (Array.isArray(result) && types.isPromise(Object.getOwnPropertyDescriptor(result, 0)?.value)) {
+      return { what: 'an array of promises', cure: 'Await them all inside the work' };
+    }
     if (types.isGeneratorObject(result) || ('next' in result && Symbol.asyncIterator in result)) {
       return { what: 'a generator', cure: 'Loop over it inside the work' };
     }

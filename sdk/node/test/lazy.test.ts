@@ -31,6 +31,14 @@ test('each client warns once of a lazy result, and returns it', async (t) => {
   assert.deepEqual([generator.next().value, (await asyncGenerator.next()).value], [1, 1]);
 });
 
+test('an array of promises gets the warning too', async (t) => {
+  const warnings = warningsOf(t);
+  await using client = new Client();
+  const promises = await client.withLock('lazy', () => [1, 2].map(async (n) => n));
+  assert.match(`${warnings}`, /an array of promises; if it does the work/);
+  assert.deepEqual(await Promise.all(promises), [1, 2]);
+});
+
 test('lead warns of an Observable, also of one that a polyfill has marked', async (t) => {
   const warnings = warningsOf(t);
   const mark = Symbol('observable');
@@ -52,7 +60,8 @@ test('other results pass in silence, and none of their code runs', async (t) => 
   const trap = t.mock.fn(untouched);
   const strict = (has: () => boolean) => new Proxy({}, { get: (_, key) => (key === 'then' ? undefined : trap()), has });
   const getters = Object.defineProperties({}, { subscribe: { get: trap }, next: { get: trap } });
-  const others = [strict(trap), Object.create(strict(untouched)), getters, Object.create(null)];
+  const arrays = [[], Object.defineProperty([], 0, { get: trap }), [strict(trap)]];
+  const others = [...arrays, strict(trap), Object.create(strict(untouched)), getters, Object.create(null)];
   for (const result of [undefined, null, 1, 'text', [1], new Map().keys(), ...others]) {
     assert.ok((await client.withLock('eager', () => result)) === result);
   }
