@@ -44,17 +44,27 @@ final class LateWork {
   private final AtomicBoolean warned = new AtomicBoolean();
 
   /** Looks at what the work under a lock has returned. It starts nothing, and never throws. */
-  void check(String lock, Object result) {
+  boolean needsWarning(Object result) {
     try {
-      if (result != null && !warned.get() && isUnfinished(result) && !warned.getAndSet(true)) {
-        String text =
-            "lock \"{0}\": the work has returned a {1}; if it does the work, that runs without the"
-                + " lock. Wait for its end before you return. For Kotlin coroutines and Reactor,"
-                + " see docs/reactive.md";
-        Session.LOG.log(Level.WARNING, text, lock, result.getClass().getName());
-      }
+      return result != null && !warned.get() && isUnfinished(result);
     } catch (Throwable e) {
-      // The work has succeeded, so a result that cannot be inspected must not fail the call.
+      return false; // the work has succeeded, so its result must not fail the call
+    }
+  }
+
+  /** Logs the warning, unless another thread was first. It never throws. */
+  void warn(String lock, Object result) {
+    if (warned.getAndSet(true)) {
+      return;
+    }
+    String text =
+        "lock \"{0}\": the work has returned a {1}; if it does the work, that runs without the"
+            + " lock. Wait for its end before you return. For Kotlin coroutines and Reactor,"
+            + " see docs/reactive.md";
+    try {
+      Session.LOG.log(Level.WARNING, text, lock, result.getClass().getName());
+    } catch (Throwable e) {
+      // The work has succeeded, so the application's logger must not fail the call.
     }
   }
 

@@ -144,14 +144,18 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
     Request hold = own.lock.hold;
     boolean nested = hold.work != null; // only this thread sets it
     ManagedWork managed = nested ? null : new ManagedWork(hold, Thread.currentThread());
+    T result;
+    boolean late;
     try (AutoCloseable finishing = nested ? null : managed::finish;
         AutoCloseable unlocking = this::unlock) {
-      T result = nested ? work.call() : managed.call(work);
-      if (own.count == 1) { // otherwise outer code can still finish the result under the lock
-        client.lateWork.check(name, result);
-      }
-      return result;
+      result = nested ? work.call() : managed.call(work);
+      // If the mutex stays locked, outer code can still finish the result under the lock.
+      late = own.count == 1 && client.lateWork.needsWarning(result);
     }
+    if (late) { // only now, so that a logger that blocks does not keep the lock
+      client.lateWork.warn(name, result);
+    }
+    return result;
   }
 
   /** Returns the fencing token of this thread's hold. */

@@ -78,6 +78,19 @@ class LateWorkTest {
   }
 
   @Test
+  void blockedLoggerDoesNotKeepTheLock() throws Exception {
+    RaftLockRegistry registry = new RaftLockRegistry(agent.client(), "");
+    FutureTask<Object> call =
+        new FutureTask<>(() -> registry.executeLocked("x", () -> Stream.of(1)));
+    log.block();
+    new Thread(call).start();
+    log.await(WARNING);
+    agent.client().lock("x").close();
+    log.close();
+    call.get();
+  }
+
+  @Test
   void nestedWorkMayLeaveItsResultToTheOuterWork() throws Exception {
     RaftLockRegistry registry = new RaftLockRegistry(agent.client(), "");
     long count =
