@@ -1,6 +1,11 @@
 // Tries the recipes of docs/reactive.md. Both get the same trials: Reactor's is called through a coroutine.
 import com.github.raftlock.*
 import com.github.raftlock.spring.RaftLockRegistry
+import io.reactivex.rxjava3.core.Completable
+import io.reactivex.rxjava3.core.Maybe
+import io.reactivex.rxjava3.core.Observable
+import io.reactivex.rxjava3.core.Single
+import io.smallrye.mutiny.Uni
 import java.io.IOException
 import java.time.Duration
 import java.util.concurrent.*
@@ -156,7 +161,8 @@ fun reactorPassesItsContextAndLocksForEachSubscriber() {
 }
 
 fun executeLockedWarnsOfLateWork() {
-  val late = listOf(Mono.just(1), Flux.range(1, 2), flowOf(1), sequenceOf(1), CompletableDeferred<Int>(), Job())
+  val late = listOf(Mono.just(1), Flux.range(1, 2), flowOf(1), sequenceOf(1), CompletableDeferred<Int>(), Job()) +
+    listOf(Observable.just(1), Single.just(1), Maybe.just(1), Completable.complete(), Uni.createFrom().item(1))
   for (result in late + listOf(CompletableDeferred(1), listOf(1), Unit)) {
     warnings.clear()
     val registry = RaftLockRegistry(agent.client(), "")

@@ -22,6 +22,11 @@ final class LateWork {
           "java.util.concurrent.Flow$Publisher",
           "java.util.stream.BaseStream",
           "org.reactivestreams.Publisher",
+          "io.reactivex.rxjava3.core.CompletableSource",
+          "io.reactivex.rxjava3.core.MaybeSource",
+          "io.reactivex.rxjava3.core.ObservableSource",
+          "io.reactivex.rxjava3.core.SingleSource",
+          "io.smallrye.mutiny.Uni",
           "kotlin.sequences.Sequence",
           "kotlinx.coroutines.flow.Flow",
           JOB);
