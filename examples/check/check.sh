@@ -263,6 +263,20 @@ look_again() {
 	give_up "the work has not ended after $timeout s. If it needs longer, raise --timeout."
 }
 
+# A command can succeed without doing the work, as curl does at a redirect. So this says why the check is still waiting.
+await_first_commit() {
+	local explained=0
+	until [[ -n $pending ]]; do
+		if ((!explained && !running[0] && now - began > quiet)); then
+			explained=1
+			echo "The command has exited with 0, but nothing is committed to $table yet. The check waits up to $timeout s in all."
+			echo "If the work is not still running, press Ctrl-C, and check --table and --work. The command's last output was:"
+			printf '%s\n' "$(tail -n 20 "$scratch/caller0")"
+		fi
+		look_again
+	done
+}
+
 # Starts the second caller, and delays the first commit until the second has had time to wait, skip or write.
 delay_first_commit() {
 	local until=$((now + patience)) own_writers=$writers
@@ -336,7 +350,7 @@ run_round() {
 	look_at_table
 	began=$now
 	start_caller 0
-	until [[ -n $pending ]]; do look_again; done
+	await_first_commit
 	lead=$((now - began)) # how long the work takes until it commits
 	look_at_lock
 	first_token=$token

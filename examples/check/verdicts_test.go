@@ -65,6 +65,7 @@ func TestVerdicts(t *testing.T) {
 		{"the number stays", fast, work("STEP=0 " + app("correct")), unsure, "did not raise the number", nil},
 		{"the amounts differ", fast, work(`STEP='n + 1' ` + app("correct")), unsure, "rose by 3 instead of 2", nil},
 		{"writes nothing", fast, work("true", "--timeout", "2"), unsure, "nothing was committed", nil},
+		{"succeeds without the work", fast, work("echo 302 Found", "--timeout", "15"), unsure, "last output was:\n302 Found\nUNSURE", nil},
 		{"the work fails", fast, work("echo no route; exit 7"), broken, "no route\nERROR: this command failed with status 7", nil},
 		{"the second command is mistyped", fast, work(skipping+app("correct"), "--skips", "--second", "./nothing"), broken, "status 127: ./nothing", nil},
 
