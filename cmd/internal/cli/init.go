@@ -94,15 +94,26 @@ func (a *admin) foundCluster(cmd *cobra.Command) error {
 	case failed && status.Code(failure.err) == codes.FailedPrecondition: // the agent has said what the outcome is
 		return err
 	case failed && id != "":
-		return exit(failure.code, fmt.Errorf("cluster %s was founded, but the command ended before it had a leader: %w", plain(id), failure.err))
+		return exit(failure.code, fmt.Errorf("cluster %s was founded, but before it had a leader, %s; check raftlock status", plain(id), endOfInit(cmd, failure)))
 	case failed:
-		return exit(failure.code, fmt.Errorf("the outcome is unknown: the cluster may have been founded, or appear when this agent runs again. "+
-			"To find out, keep the agent's data, and run this command again. The cause: %w", failure.err))
+		return exit(failure.code, fmt.Errorf("%s, so the outcome is unknown: the cluster may have been founded, or appear when this agent runs again. "+
+			"To find out, keep the agent's data, and run this command again", endOfInit(cmd, failure)))
 	case a.json:
 		return printJSON(cmd.OutOrStdout(), map[string]string{"cluster_id": id})
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "founded cluster %s, which has a leader\n", plain(id))
 	return err
+}
+
+// endOfInit says why a call of Init has ended without a result.
+func endOfInit(cmd *cobra.Command, failure *exitError) string {
+	switch {
+	case cmd.Context().Err() != nil:
+		return "the command was interrupted"
+	case failure.code == exitcode.NoAgent:
+		return "the command lost its connection to the agent"
+	}
+	return fmt.Sprintf("the call failed (%v)", failure.err)
 }
 
 // callInit makes one call of Init within --timeout, and passes each response to handle.
