@@ -1,0 +1,149 @@
+package processes
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/released"
+)
+
+// waitingCluster makes a cluster whose agents all have --join-only. None is started yet.
+func waitingCluster(t *testing.T, p plan) *cluster {
+	t.Helper()
+	c := newCluster(t, p)
+	for _, a := range c.agents {
+		a.args = append(a.args, "--join-only")
+	}
+	return c
+}
+
+// startsWaiting starts the agent, and returns when its socket answers.
+func (a *agent) startsWaiting() {
+	a.c.t.Helper()
+	a.start()
+	until(a.c.t, formTime, a.name+" answers", func() error {
+		st, err := a.status()
+		if err == nil && st.ClusterID != "" {
+			a.c.t.Fatalf("%s has the cluster %s before init", a.name, st.ClusterID)
+		}
+		return err
+	})
+}
+
+func (a *agent) typesInit(args ...string) *typed {
+	a.c.t.Helper()
+	return a.types(a.c.t, append([]string{"admin", "init", "--admin-socket", a.adminSocket()}, args...)...)
+}
+
+// failsSaying waits for the end of the command, and checks its exit status and its error output.
+func (p *typed) failsSaying(status int, want ...string) {
+	p.t.Helper()
+	p.exits(status)
+	p.t.Logf("raftlock %s: %s", strings.Join(p.args[:2], " "), &p.errors)
+	for _, text := range want {
+		if !strings.Contains(p.errors.String(), text) {
+			p.t.Errorf("the error lacks %q", text)
+		}
+	}
+}
+
+// orderedFounding is in the log of an agent as soon as it has got an order.
+const orderedFounding = `the administrator asks to found a cluster"`
+
+// Whatever goes wrong while the third voter is missing founds nothing, also when that voter comes. Then init runs on
+// all voters at once, and founds one cluster. From then on it fails, and says whether that cluster has a leader.
+func TestInit(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	c := waitingCluster(t, plan{agents: 4, expect: 3, forwarders: 1})
+	first, second, late, forwarder := c.agents[0], c.agents[1], c.agents[2], c.agents[3]
+	for _, a := range []*agent{first, second, forwarder} {
+		a.startsWaiting()
+	}
+	first.typesInit().failsSaying(64, "pass --yes")
+	forwarder.typesInit("--yes").failsSaying(75, "its --role is forwarder", "run raftlock admin init on")
+	forwarder.typesInit("--yes", "--timeout", "soon").failsSaying(64, "soon")
+	late.typesInit("--yes").failsSaying(69, late.adminSocket())
+
+	interrupted := first.typesInit("--yes")
+	first.logsCaller(orderedFounding)
+	must(t, interrupted.cmd.Process.Signal(unix.SIGINT))
+	interrupted.failsSaying(130, "interrupted, so the outcome is unknown")
+	first.typesInit("--yes", "--timeout", "3s").failsSaying(75, "no cluster was founded")
+
+	cutOff := second.typesInit("--yes")
+	second.logsCaller(orderedFounding)
+	second.proc.kill()
+	cutOff.failsSaying(69, "lost its connection to the agent, so the outcome is unknown")
+	second.startsWaiting()
+
+	late.startsWaiting()
+	for _, a := range c.agents[:3] {
+		until(t, formTime, a.name+" waits for nothing but init", func() error {
+			p := a.typesInit()
+			if plan := p.exits(64); !strings.Contains(plan, "Its first voters: agent1, agent2, agent3.\n") {
+				return errors.New(plan)
+			}
+			return nil
+		})
+	}
+
+	var calls []*typed
+	for _, a := range c.agents[:3] {
+		calls = append(calls, a.typesInit("--yes"))
+	}
+	var founded []string
+	for _, p := range calls {
+		if p.cmd.Wait() == nil {
+			founded = append(founded, p.out.String())
+		} else {
+			p.failsSaying(75, "nothing was done")
+		}
+	}
+	c.whole(formTime, 3)
+	if len(founded) != 1 || !strings.HasSuffix(founded[0], "founded cluster "+c.id+", which has a leader\n") {
+		t.Errorf("the calls that succeeded say %q, want one that names cluster %s", founded, c.id)
+	}
+	if token := forwarder.plainly("reports", "first"); token != 1 {
+		t.Errorf("the first token is %d, want 1", token)
+	}
+
+	forwarder.typesInit("--yes").failsSaying(75, "belongs to cluster "+c.id+", which has a leader")
+	second.proc.kill()
+	late.proc.kill()
+	until(t, formTime, "the last voter misses its leader", func() error {
+		st, err := first.status()
+		if err == nil && st.Reach != "NO_QUORUM" {
+			err = errors.New(st.Reach)
+		}
+		return err
+	})
+	first.typesInit("--yes").failsSaying(75, "belongs to cluster "+c.id, "finds no leader")
+}
+
+// A first voter of 0.14.0 cannot take part in init. The command names it, waits, and succeeds when it is upgraded.
+func TestInitWithAnOldRelease(t *testing.T) {
+	release := released.Only(t, "0.14.0")
+	needs.Long(t)
+	t.Parallel()
+	c := waitingCluster(t, plan{agents: 3, expect: 3})
+	c.oldPrograms = release.Programs(t, root)
+	old, current := c.agents[0], c.agents[2]
+	old.old = true
+	for _, a := range c.agents {
+		a.startsWaiting()
+	}
+	old.typesInit("--yes").failsSaying(75, "older")
+	current.typesInit("--yes", "--timeout", "10s").failsSaying(75, "no cluster was founded", "upgrade agent1")
+
+	waiting := current.typesInit("--yes")
+	old.leave()
+	old.old = false
+	old.start()
+	waiting.exits(0)
+	c.whole(formTime, 3)
+}
