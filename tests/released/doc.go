@@ -11,6 +11,8 @@
 // "make record-release" writes all of these but the programs. The files run-job* hold the same locks as the
 // others, but "raftlock run" took the lock nightly.
 //
+// The go.mod in testdata keeps all this out of the module that "go get" downloads.
+//
 // Other packages run a release's agents and CLI. Compiling one takes a minute, so only the previous release
 // is in use, unless RAFTLOCK_RELEASES is "all". "make release-check" sets that, and runs the tests whose
 // names contain OldRelease.

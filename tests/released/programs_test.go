@@ -16,6 +16,9 @@ import (
 
 // Programs that were written for a released version must pass unchanged with today's
 // agent, CLI and SDKs. Each program checks the answers that it gets.
+//
+// Go programs are named by their files. Go then builds them in this module, with today's SDK,
+// although testdata has a go.mod.
 func TestReleasedProgramsPass(t *testing.T) {
 	t.Parallel()
 	agent := devagent.Start(t, bin)
@@ -39,7 +42,7 @@ func TestReleasedProgramsPass(t *testing.T) {
 	}
 	for _, version := range []string{"46062b7", "1f140e07"} {
 		dir := "./testdata/" + version
-		t.Run(version+"/Go", func(t *testing.T) { passes(t, nil, "go", "run", "-buildvcs=false", "-ldflags=-w", dir+"/goprogram") })
+		t.Run(version+"/Go", func(t *testing.T) { passes(t, nil, "go", "run", "-buildvcs=false", "-ldflags=-w", dir+"/goprogram/main.go") })
 		t.Run(version+"/Python", func(t *testing.T) {
 			python, env := devagent.Python(t, root)
 			passes(t, env, python, filepath.Join(dir, "program.py"))
@@ -68,7 +71,7 @@ func TestReleasedProgramsPass(t *testing.T) {
 		passes(t, []string{sidecar}, "node", compileTypeScript(t, "testdata/364d5165/program.ts"))
 	})
 	t.Run("cc8e7cf0/Go", func(t *testing.T) {
-		passes(t, []string{sidecar}, "sh", "-c", "go test -count=1 -vet=off ./testdata/cc8e7cf0/gotest && echo passed")
+		passes(t, []string{sidecar}, "sh", "-c", "go test -count=1 -vet=off ./testdata/cc8e7cf0/gotest/report_test.go && echo passed")
 	})
 	t.Run("cc8e7cf0/Python", func(t *testing.T) {
 		python, env := devagent.Python(t, root)

@@ -91,12 +91,7 @@ var goFiles = sync.OnceValues(func() ([]*goFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	var nested []string
-	for _, file := range all {
-		if dir, ok := strings.CutSuffix(file, "/go.mod"); ok {
-			nested = append(nested, dir)
-		}
-	}
+	nested := nestedModules(all)
 	var parsed []*goFile
 	for _, file := range all {
 		dir := path.Dir(file)
@@ -115,6 +110,16 @@ var goFiles = sync.OnceValues(func() ([]*goFile, error) {
 	}
 	return parsed, nil
 })
+
+// nestedModules returns the directories below the root that have a go.mod.
+func nestedModules(files []string) (dirs []string) {
+	for _, file := range files {
+		if dir, ok := strings.CutSuffix(file, "/go.mod"); ok {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
 
 // ignoredByGo reports whether "./..." does not include the file.
 func ignoredByGo(file string) bool {
