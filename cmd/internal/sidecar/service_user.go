@@ -15,8 +15,8 @@ import (
 	"github.com/raftlock/raftlock/agent/daemon"
 )
 
-// serviceUser is the User= of raftlock.service.
-const serviceUser = "raftlock"
+// serviceUser is the User= of raftlock.service. Tests replace it with a user that every host has.
+var serviceUser = "raftlock"
 
 // warnOfDeniedFiles adds a warning for each existing file that the service's user cannot use. Root
 // can use all, so its check would otherwise pass. They are no errors, because the agent may run as
@@ -38,6 +38,9 @@ func (f *flags) warnOfDeniedFiles(s *pflag.FlagSet, settingsFile string) (denied
 	}
 	check(settingsFile, readAccess)
 	for _, name := range files {
+		if name == "key-file" && f.opt.KeyIsCredential {
+			continue // systemd reads a credential as root, and gives the service a copy
+		}
 		need := readAccess
 		if name == "audit-log" {
 			need = writeAccess
