@@ -94,6 +94,7 @@ func TestDataDeletedJustBeforeAStop(t *testing.T) {
 		t.Run(path, func(t *testing.T) {
 			t.Parallel()
 			o := alone(t)
+			o.Dev = false // --dev skips the last check
 			_, stop := runningMember(t, o)
 			rename(t, filepath.Join(o.DataDir, path), filepath.Join(t.TempDir(), "aside"))
 			stop()
@@ -104,6 +105,20 @@ func TestDataDeletedJustBeforeAStop(t *testing.T) {
 	}
 }
 
+// A periodic check may see the deletion by chance, so one of several tries is enough.
+func TestDevDirectoryStaysDeleted(t *testing.T) {
+	for range 5 {
+		o := alone(t)
+		_, stop := runningMember(t, o)
+		rename(t, o.DataDir, filepath.Join(t.TempDir(), "aside"))
+		stop()
+		if !isMarked(o) {
+			return
+		}
+	}
+	t.Error("the directory came back at each stop, want it to stay deleted")
+}
+
 // A move to another disk copies the files, and deletes the originals.
 func TestSoleVoterStartsFromACopyAsAdvised(t *testing.T) {
 	for path, want := range map[string]error{".": errReplaced, "raft": ErrIncomplete} {
@@ -111,6 +126,7 @@ func TestSoleVoterStartsFromACopyAsAdvised(t *testing.T) {
 			t.Parallel()
 			o := alone(t)
 			before := token(t, o)
+			o.Dev = false // --dev skips the last check
 			moved, oldDisk, newDisk := filepath.Join(o.DataDir, path), filepath.Join(t.TempDir(), "old"), t.TempDir()
 			rename(t, moved, oldDisk)
 			if err := os.CopyFS(newDisk, os.DirFS(oldDisk)); err != nil {

@@ -26,6 +26,7 @@ const (
 
 // watchRestart reports the faults of files until ctx ends. Then it checks the data directory once more, so that a
 // loss just before the stop also blocks the next start. Raft must still run then: only a member marks its directory.
+// --dev skips that check, because the mark would bring back a directory that a script has just thrown away.
 func (d *Daemon) watchRestart(ctx context.Context) error {
 	owners := newOwnerWatch(d)
 	faults := func() []error { return append(d.reloadFaults(), owners.faults()...) }
@@ -36,7 +37,9 @@ func (d *Daemon) watchRestart(ctx context.Context) error {
 	data := newDataWatch(d)
 	finished := runWithGrace(ctx, lastCheckTimeout, func() {
 		followFaults(ctx, func() []error { return append(faults(), data.checkAndMark()) }, d.setRestartProblem)
-		_ = data.checkAndMark() // the next start reports the fault
+		if !d.opt.Dev {
+			_ = data.checkAndMark() // the next start reports the fault
+		}
 	})
 	if !finished {
 		d.log.Warn("stopping without a last check of the data directory, whose disk does not answer", "path", d.opt.DataDir)
