@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/consensus/hraft"
+	"github.com/raftlock/raftlock/internal/storage"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -134,7 +135,7 @@ func (n *Node) start() (err error) {
 		return err
 	}
 	if err := n.renewTermOfOnlyVoter(); err != nil {
-		return fmt.Errorf("renew the Raft term of the only voter: %w", err)
+		return fmt.Errorf("renew the Raft term of the only voter: %w", storage.Mark(err))
 	}
 	n.raft, err = hraft.Start(cfg, n.machine, hraft.Hooks{
 		Log: n.log, Notify: n.notify, Fatal: n.fatal, Go: n.spawn, Closing: n.closing,

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"net"
 	"slices"
@@ -30,6 +29,7 @@ import (
 	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/gossip"
 	"github.com/raftlock/raftlock/internal/mtu"
+	"github.com/raftlock/raftlock/internal/storage"
 	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -157,8 +157,8 @@ func (d *Daemon) advise(err error) error {
 	if errors.Is(err, membership.ErrLater) {
 		return err // this error already includes advice
 	}
-	if errors.Is(err, fs.ErrPermission) {
-		return err // a file that the agent may not read is not lost
+	if storage.Failed(err) {
+		return err // a file that the agent cannot read now is not lost
 	}
 	for _, lost := range []error{ErrIncomplete, hraft.ErrDamaged, membership.ErrRecord} {
 		if errors.Is(err, lost) {

@@ -13,6 +13,7 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
 	"github.com/raftlock/raftlock/consensus/hraft"
+	"github.com/raftlock/raftlock/internal/storage"
 )
 
 // ErrDeleted means that a Raft member's data was deleted while its agent ran. An operator has to
@@ -76,19 +77,23 @@ func (d *dataDir) unmark() error {
 
 // stillGone returns the files that have not come back since mark was written. A mark of an older release lists no
 // files, and always stands for the whole directory, as lockFile does.
-func (d *dataDir) stillGone(mark string) []string {
+func (d *dataDir) stillGone(mark string) ([]string, error) {
 	listed, _ := strings.CutPrefix(mark, markText)
 	if !strings.HasPrefix(listed, lockFile+" ") {
-		return []string{lockFile}
+		return []string{lockFile}, nil
 	}
 	gone := d.missing(membership.Files())
 	for line := range strings.Lines(listed) {
 		name, id, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if id == "" || hraft.FileID(d.file(name)) != id {
+		switch now, err := hraft.FileID(d.file(name)); {
+		case id != "" && now == id:
+		case storage.Failed(err):
+			return nil, err
+		default:
 			gone = append(gone, name)
 		}
 	}
-	return gone
+	return gone, nil
 }
 
 // unmarked returns an error if deletedFile exists. If the same files are back, it removes the mark instead. The
@@ -98,17 +103,27 @@ func (d *dataDir) unmarked() error {
 	if err != nil || mark == nil {
 		return err
 	}
-	gone := d.stillGone(string(mark))
-	switch {
-	case len(gone) == 0:
+	gone, err := d.stillGone(string(mark))
+	if err != nil {
+		return err
+	}
+	if len(gone) == 0 {
 		return d.unmark()
-	case !slices.Contains(gone, lockFile) && recovery.Pending(d):
+	}
+	pending, pendingErr := recovery.Pending(d)
+	id, idErr := d.Load(serverIDFile)
+	switch {
+	case storage.Failed(pendingErr):
+		return pendingErr
+	case storage.Failed(idErr):
+		return idErr
+	case !slices.Contains(gone, lockFile) && pending:
 		return d.unmark() // the recovered cluster has files of its own
 	case !slices.Contains(gone, lockFile):
 		return fmt.Errorf("%w: %s has lost %s (%w while the agent ran), and its file %q records that. "+
 			"Move the original back if you still have it. %s",
 			ErrIncomplete, d.path, strings.Join(gone, ", "), hraft.ErrGone, deletedFile, d.copyAdvice())
-	case d.serverID() != "":
+	case len(id) > 0:
 		return fmt.Errorf("%w, and has a server's data\n"+
 			"if this is the agent's own directory, such as a disk that was mounted late, delete %s and start the agent again. %s",
 			errReplaced, d.file(deletedFile), d.copyAdvice())

@@ -12,6 +12,7 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
 	"github.com/raftlock/raftlock/consensus/hraft"
+	"github.com/raftlock/raftlock/internal/storage"
 )
 
 // ErrInUse: another agent runs on the data directory.
@@ -22,10 +23,10 @@ var ErrInUse = errors.New("the data directory is in use")
 var ErrIncomplete = errors.New("the data directory is incomplete")
 
 // HoldsState reports whether an agent has ever run on the directory. It also returns true if
-// permission to check is denied.
+// it cannot find out.
 func HoldsState(dir string) bool {
 	for _, name := range membership.Files() {
-		if _, err := os.Stat(filepath.Join(dir, name)); err == nil || errors.Is(err, fs.ErrPermission) {
+		if _, err := os.Stat(filepath.Join(dir, name)); err == nil || storage.Failed(err) {
 			return true
 		}
 	}
@@ -50,11 +51,13 @@ type dataDir struct {
 // openDataDir creates the directory if necessary, denies other users access to it, and
 // locks it until close.
 func openDataDir(path string) (*dataDir, error) {
-	if err := os.MkdirAll(path, 0o700); err != nil {
+	if err := storage.MakeDir(path); err != nil {
 		return nil, fmt.Errorf("data directory (--data-dir): %w", err)
 	}
-	if err := os.Chmod(path, 0o700); err != nil {
+	if err := os.Chmod(path, 0o700); errors.Is(err, fs.ErrPermission) {
 		return nil, fmt.Errorf("data directory (--data-dir) must be owned by the agent's user: %w", err)
+	} else if err != nil {
+		return nil, fmt.Errorf("data directory (--data-dir): %w", err)
 	}
 	lock, err := os.OpenFile(filepath.Join(path, lockFile), os.O_CREATE|os.O_RDWR|unix.O_CLOEXEC, 0o600)
 	if err != nil {
@@ -63,11 +66,12 @@ func openDataDir(path string) (*dataDir, error) {
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		_ = lock.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, fmt.Errorf("%w: another agent runs on %s; stop it, or use a different --data-dir", ErrInUse, path)
+			return nil, fmt.Errorf("%w: another agent runs on %s; stop it first. Only a second agent on this host needs a --data-dir of its own", ErrInUse, path)
 		}
-		return nil, fmt.Errorf("lock the data directory %s: %w", path, err)
+		return nil, fmt.Errorf("lock the data directory %s: %w", path, storage.Mark(err))
 	}
-	d := &dataDir{path: path, lock: lock, lockID: hraft.FileID(lock.Name())}
+	d := &dataDir{path: path, lock: lock}
+	d.lockID, _ = hraft.FileID(lock.Name()) // without the right id, only an operator can declare a lost directory found
 	if err := d.unmarked(); err != nil {
 		return nil, errors.Join(err, d.close())
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
 	"github.com/raftlock/raftlock/consensus/hraft"
+	"github.com/raftlock/raftlock/internal/storage"
 )
 
 // ErrStartAgain is returned by Run when this host switches to a recovered cluster. The next start
@@ -29,7 +30,7 @@ func (d recoveryDisk) Move(from, to string) error {
 		return nil
 	}
 	into := filepath.Dir(d.file(to))
-	if err := os.MkdirAll(into, 0o700); err != nil {
+	if err := storage.MakeDir(into); err != nil {
 		return err
 	}
 	if err := os.Rename(d.file(from), d.file(to)); err != nil {

@@ -2,8 +2,13 @@ package hraft
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"math"
 	"os"
 	"runtime/debug"
 	"syscall"
@@ -11,6 +16,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/raftlock/raftlock/internal/storage"
 )
 
 // The fault (in bbolt, which stores Raft's log; no upstream issue): a corrupt file crashes the
@@ -21,9 +28,9 @@ import (
 // panic.
 //
 // The repair: before the database is opened, all of it is read on the caller's goroutine,
-// where a panic or a fault can be caught. It becomes the error ErrDamaged.
+// where a panic or a fault can be caught. It becomes the error ErrDamaged, unless a read has failed.
 //
-// Test: TestDamagedStores.
+// Tests: TestDamagedStores, TestFailedReadIsNoDamage.
 
 // ErrDamaged means that a file has lost data that this server had acknowledged. The server must not
 // start with the rest: it could help to elect a leader that lacks committed entries. The file
@@ -31,56 +38,100 @@ import (
 var ErrDamaged = errors.New("stored state is damaged")
 
 // openBolt opens a database that may be damaged.
-func openBolt(path string, options bbolt.Options) (_ *raftboltdb.BoltStore, err error) {
+func openBolt(path string, options bbolt.Options) (bolt *raftboltdb.BoltStore, err error) {
+	info, err := os.Stat(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	if err == nil && info.Size() > 0 { // a missing or empty file is created below
+		if err := checkBolt(path, func() error { return readBolt(path, info.Size()) }); err != nil {
+			return nil, err
+		}
+	}
+	err = catchDamage(path, func() (err error) {
+		bolt, err = raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &options})
+		return boltError(path, err)
+	})
+	if errors.Is(err, ErrDamaged) || errors.Is(err, bolterrors.ErrInvalid) {
+		err = cmp.Or(readAll(path), err)
+	}
+	return bolt, err
+}
+
+// checkBolt returns the error of read, which reads the database at path. To bbolt a failed read looks like damage: it
+// says "invalid database", or the process gets SIGBUS. So the result is ErrDamaged only if the whole file can be
+// read, and read then fails again.
+func checkBolt(path string, read func() error) error {
+	if err := catchDamage(path, read); !errors.Is(err, ErrDamaged) {
+		return err
+	}
+	if err := readAll(path); err != nil {
+		return err
+	}
+	// The start fails even if the second attempt works, because a panic may have left the file locked.
+	return cmp.Or(catchDamage(path, read), error(&fs.PathError{Op: "read", Path: path, Err: syscall.EIO}))
+}
+
+// catchDamage turns a panic or a memory fault in use into ErrDamaged.
+func catchDamage(path string, use func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: %s: %v", ErrDamaged, path, p)
 		}
 	}()
-	if info, err := os.Stat(path); err == nil && info.Size() > 0 { // a missing or empty file is created below
-		if err := readBolt(path, info.Size()); err != nil {
-			return nil, boltError(path, err)
-		}
+	return use()
+}
+
+// readAll reads a whole file, to get the error that a library has hidden.
+func readAll(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
 	}
-	bolt, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &options})
-	return bolt, boltError(path, err)
+	_, err = io.Copy(io.Discard, io.NewSectionReader(f, 0, math.MaxInt64))
+	return errors.Join(err, f.Close())
 }
 
 // readBolt reads every page that is in use. It writes nothing.
 func readBolt(path string, size int64) error {
+	damaged := func(err error) error { return fmt.Errorf("%w: %s: %w", ErrDamaged, path, err) }
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: lockTimeout})
-	if err != nil {
-		return err
+	switch {
+	case errors.Is(err, bolterrors.ErrInvalid), errors.Is(err, bolterrors.ErrChecksum), errors.Is(err, bolterrors.ErrVersionMismatch):
+		return damaged(err)
+	case err != nil && !errors.As(err, new(syscall.Errno)) && size < 2*int64(os.Getpagesize()): // bbolt has no sentinel for that
+		return damaged(err)
+	case err != nil:
+		return boltError(path, err)
 	}
 	defer func() { _ = db.Close() }()
 	return db.View(func(tx *bbolt.Tx) error {
 		if size < tx.Size() {
-			return fmt.Errorf("the file is truncated: it has %d bytes, want %d", size, tx.Size())
+			return damaged(fmt.Errorf("the file is truncated: it has %d bytes, want %d", size, tx.Size()))
 		}
 		return tx.ForEach(func(_ []byte, b *bbolt.Bucket) error {
 			var last []byte
-			return b.ForEach(func(k, _ []byte) error {
+			return b.ForEach(func(k, v []byte) error {
 				if bytes.Compare(last, k) >= 0 {
-					return errors.New("the database's keys are out of order")
+					return damaged(errors.New("the database's keys are out of order"))
 				}
 				last = k
+				crc32.ChecksumIEEE(v) // only to read it: a large value has pages of its own
 				return nil
 			})
 		})
 	})
 }
 
-// boltError distinguishes a damaged file (ErrDamaged) from a file that cannot be opened,
-// for example because another process has locked it.
+// boltError describes why bbolt could not open a file, if that is not damage. It may be a failed write, of which
+// bbolt keeps only the text.
 func boltError(path string, err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, bolterrors.ErrTimeout):
 		return fmt.Errorf("open %s (is another agent running on it?): %w", path, err)
-	case errors.As(err, new(syscall.Errno)):
-		return fmt.Errorf("open %s: %w", path, err)
 	}
-	return fmt.Errorf("%w: %s: %w", ErrDamaged, path, err)
+	return storage.Mark(fmt.Errorf("open %s: %w", path, err))
 }

@@ -1,8 +1,10 @@
 package hraft
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"math"
 	"os"
@@ -11,6 +13,8 @@ import (
 	"strings"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlock/raftlock/internal/storage"
 )
 
 // The fault (no upstream issue): a server starts with an old state, and does not notice that it has
@@ -24,32 +28,86 @@ import (
 //
 // The repair: at each start all snapshots are read, and the log after the newest readable one.
 // Unreadable snapshots are hidden. If the readable snapshots and the log do not contain the whole
-// state, the server does not start (ErrDamaged).
+// state, the server does not start. That is ErrDamaged, unless a snapshot may be sound, and only
+// reading it has failed.
 //
-// Tests: TestDamagedStores, TestHalfRemovedSnapshot.
+// Tests: TestDamagedStores, TestHalfRemovedSnapshot, and those in failed_read_test.go.
 
 // readable is a snapshot store whose List omits unreadable snapshots.
 type readable struct {
 	raft.SnapshotStore
 	unread map[string]bool // by id
+	newest string          // the directory of the newest snapshot that could be read, or ""
 }
 
 func (r readable) List() ([]*raft.SnapshotMeta, error) {
 	all, err := r.SnapshotStore.List()
-	return slices.DeleteFunc(all, func(m *raft.SnapshotMeta) bool { return r.unread[m.ID] }), err
+	kept := slices.DeleteFunc(all, func(m *raft.SnapshotMeta) bool { return r.unread[m.ID] })
+	if err != nil || r.newest == "" || len(kept) > 0 && kept[0].Index >= indexOf(filepath.Base(r.newest)) {
+		return kept, err
+	}
+	// The library leaves a snapshot out if reading its meta.json fails, so find out why the newest is missing.
+	text, err := os.ReadFile(filepath.Join(r.newest, "meta.json"))
+	if storage.Failed(err) {
+		return nil, err
+	}
+	if meta := new(raft.SnapshotMeta); json.Unmarshal(text, meta) == nil && meta.ID == filepath.Base(r.newest) {
+		kept = slices.Insert(kept, 0, meta) // the error has passed
+	}
+	return kept, nil
+}
+
+// startSnapshots is a snapshot store that lets a start fail if reading a snapshot fails. The library would only log
+// that, and take an older snapshot.
+type startSnapshots struct {
+	raft.SnapshotStore
+	of      *Raft
+	failure error // of a read before the server runs
+}
+
+func (s *startSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	if s.of.running.Load() != nil {
+		return s.SnapshotStore.Open(id)
+	}
+	if s.failure != nil {
+		return nil, nil, s.failure
+	}
+	meta, content, err := s.SnapshotStore.Open(id)
+	if err != nil {
+		return nil, nil, s.note(err)
+	}
+	return meta, startReader{content, s}, nil
+}
+
+func (s *startSnapshots) note(err error) error {
+	if storage.Failed(err) {
+		s.failure = err
+	}
+	return err
+}
+
+type startReader struct {
+	io.ReadCloser
+	of *startSnapshots
+}
+
+func (r startReader) Read(p []byte) (int, error) {
+	n, err := r.ReadCloser.Read(p)
+	return n, r.of.note(err)
 }
 
 // readSnapshots reads all snapshots in dir, and the log after the newest snapshot that
 // can be read. That snapshot and the log together must be the whole state. If they are
-// not, the error is ErrDamaged.
+// not, the error is ErrDamaged, or that of a failed read.
 func readSnapshots(dir string, store raft.SnapshotStore, logs raft.LogStore, log *slog.Logger) (raft.SnapshotStore, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
 	}
-	r := readable{store, make(map[string]bool)}
+	r := readable{SnapshotStore: store, unread: make(map[string]bool)}
 	var newest, newestUnread uint64
 	var unread []error
+	failures := make(map[uint64]error) // of the snapshots that may be sound, by index
 	for _, e := range entries {
 		if !e.IsDir() || strings.HasSuffix(e.Name(), ".tmp") { // an unfinished snapshot that a crash left
 			continue
@@ -67,12 +125,22 @@ func readSnapshots(dir string, store raft.SnapshotStore, logs raft.LogStore, log
 			r.unread[e.Name()] = true
 			newestUnread = max(newestUnread, indexOf(e.Name()))
 			unread = append(unread, fmt.Errorf("%s cannot be read: %w", filepath.Join(dir, e.Name()), err))
+			if storage.Failed(err) {
+				failures[indexOf(e.Name())] = unread[len(unread)-1]
+			}
 			continue
 		}
-		newest = max(newest, meta.Index)
+		if meta.Index >= newest {
+			newest, r.newest = meta.Index, filepath.Join(dir, e.Name())
+		}
 	}
 	if err := readLog(logs, newest, newestUnread > newest); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrDamaged, errors.Join(append(unread, err)...))
+		for index, failure := range failures {
+			if index > newest { // it may have what the log lacks
+				return nil, failure
+			}
+		}
+		return nil, fmt.Errorf("%w: %w", ErrDamaged, errors.Join(append(slices.DeleteFunc(unread, storage.Failed), err)...))
 	}
 	for _, err := range unread {
 		log.Warn("a snapshot cannot be read; another one and the log have all of it", "error", err)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"runtime"
 	"sync"
+
+	"github.com/raftlock/raftlock/internal/storage"
 )
 
 // The fault (no upstream issue): after a failed disk write, the library either panics or carries
@@ -49,7 +51,7 @@ func (f *failStop) write(what string, do func() error) error {
 		if err = do(); err == nil {
 			return nil
 		}
-		err = fmt.Errorf("a write to the Raft store failed (%s), so all further writes are refused: %w", what, err)
+		err = fmt.Errorf("a write to the Raft store failed (%s), so all further writes are refused: %w", what, storage.Mark(err))
 	}
 	return f.stop(err)
 }

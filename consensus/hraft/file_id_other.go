@@ -3,4 +3,4 @@
 package hraft
 
 // createdUnixNanos returns 0, for unknown. macOS does not reuse inode numbers.
-func createdUnixNanos(string) int64 { return 0 }
+func createdUnixNanos(string) (int64, error) { return 0, nil }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/internal/storage"
 )
 
 // ErrGone means that a file that the next start needs is no longer there.
@@ -21,20 +23,22 @@ var ErrGone = errors.New("deleted, replaced or truncated")
 // neededFile is a file as it was when the stores opened or wrote it.
 type neededFile struct {
 	path string
-	info fs.FileInfo // nil: it was gone even then
+	info fs.FileInfo // nil: it was gone even then, or unseen is true
+	// unseen means that stat has failed. Any file at path then counts as the right one.
+	unseen bool
 	// id is the FileID of a file that the stores keep open. It is empty for a snapshot's file, which never
 	// changes, so that a copy is as good.
 	id string
 }
 
 func closedFile(path string) neededFile {
-	info, _ := os.Stat(path)
-	return neededFile{path: path, info: info}
+	info, err := os.Stat(path)
+	return neededFile{path: path, info: info, unseen: storage.Failed(err)}
 }
 
 func openFile(path string) neededFile {
 	f := closedFile(path)
-	f.id = FileID(path)
+	f.id, _ = FileID(path) // without the right id, only an operator can declare a lost file found
 	return f
 }
 
@@ -42,9 +46,9 @@ func openFile(path string) neededFile {
 func (f neededFile) check() error {
 	now, err := os.Stat(f.path)
 	switch {
-	case errors.Is(err, fs.ErrNotExist), f.info == nil:
+	case errors.Is(err, fs.ErrNotExist), f.info == nil && !f.unseen:
 		return ErrGone
-	case err != nil:
+	case err != nil, f.unseen:
 		return CheckAccess(f.path, unix.R_OK) // a failing disk has its own reports
 	case now.Size() < f.info.Size(), f.id != "" && !os.SameFile(now, f.info):
 		return ErrGone

@@ -1,6 +1,7 @@
 package hraft
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -73,9 +74,13 @@ type Raft struct {
 // Start starts a server that applies its log to machine. Call RepairStores before.
 func Start(cfg Config, machine raft.FSM, hooks Hooks) (r *Raft, err error) {
 	r = newRaft(cfg, hooks)
+	writes, snapshots := &r.writes, &startSnapshots{SnapshotStore: cfg.Snapshots, of: r}
 	defer func() {
 		if p := recover(); p != nil { // see failStop
 			r, err = nil, fmt.Errorf("the Raft library panicked at start: %v", p)
+		}
+		if err != nil { // the library keeps at most the text of these errors
+			err = cmp.Or(writes.failed(), snapshots.failure, err)
 		}
 	}()
 	if err := r.compaction.load(cfg); err != nil {
@@ -85,7 +90,7 @@ func Start(cfg Config, machine raft.FSM, hooks Hooks) (r *Raft, err error) {
 		return nil, err
 	}
 	started, err := raft.NewRaft(cfg.library(hooks.Notify), ownSnapshots{watchedRestores{machine, r}, r},
-		logStore{cfg.Logs, r}, stableStore{cfg.Stable, r}, snapshotStore{cfg.Snapshots, r},
+		logStore{cfg.Logs, r}, stableStore{cfg.Stable, r}, snapshotStore{snapshots, r},
 		transport{cfg.Transport.(preVoting), r})
 	if err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
+	"github.com/raftlock/raftlock/internal/storage"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -61,7 +62,9 @@ func (s *Stores) UseJournal() error {
 	}
 	if s.dir != "" && !s.journal.started() {
 		// A disk that was mounted there meanwhile has a journal of its own, which must not be overwritten.
-		if now, err := os.Stat(s.dir); err != nil || !os.SameFile(now, s.opened) {
+		if now, err := os.Stat(s.dir); storage.Failed(err) {
+			return err
+		} else if err != nil || !os.SameFile(now, s.opened) {
 			return fmt.Errorf("%s was deleted or replaced while the agent ran", s.dir)
 		}
 	}
@@ -117,6 +120,9 @@ func OpenStores(dir string, log *slog.Logger) (*Stores, error) {
 		if s != nil {
 			err = errors.Join(err, s.journal.close())
 		}
+		if !errors.Is(err, ErrDamaged) {
+			err = storage.Mark(err)
+		}
 		return nil, errors.Join(fmt.Errorf("open stores in %s: %w", dir, err), bolt.Close())
 	}
 	return s, nil
@@ -135,7 +141,7 @@ func boltOptions() bbolt.Options {
 
 // private creates a directory, if it does not exist, and lets only its owner enter it.
 func private(dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := storage.MakeDir(dir); err != nil {
 		return err
 	}
 	return os.Chmod(dir, 0o700)

@@ -2,9 +2,8 @@ package recovery
 
 import "github.com/raftlock/raftlock/agent/cluster/membership"
 
-// Pending reports whether Finish has a switch to a new cluster to complete. After an error it returns false, and
-// Finish reports the error.
-func Pending(store membership.Store) bool {
+// Pending reports whether Finish has a switch to a new cluster to complete.
+func Pending(store membership.Store) (bool, error) {
 	rec, err := load(store)
-	return err == nil && rec.Next != nil
+	return err == nil && rec.Next != nil, err
 }
