@@ -21,13 +21,13 @@ type Identity struct {
 }
 
 // VersionFirstOf returns what Bootstrap.VersionFirst would for this store, or 0 if the store has
-// no readable record.
-func VersionFirstOf(store Store) uint32 {
+// no valid record. It fails only if the store does.
+func VersionFirstOf(store Store) (uint32, error) {
 	var r record
 	if data, err := store.Load(recordKey); err != nil || json.Unmarshal(data, &r) != nil {
-		return 0
+		return 0, err
 	}
-	return r.VersionFirst
+	return r.VersionFirst, nil
 }
 
 // Become writes a new identity to an agent's store. The agent must not be running.

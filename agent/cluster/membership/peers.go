@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/internal/storage"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
@@ -71,6 +72,7 @@ type Peers struct {
 	voters      []string
 	votersAsked time.Time
 	unsaved     bool // the last write failed
+	unread      bool // reading the file has failed, so it may have addresses that known lacks
 }
 
 // remembered is the stored form of another agent. Address and Gossip have the same host.
@@ -88,7 +90,7 @@ func NewPeers(cfg PeersConfig) *Peers {
 	if err != nil {
 		cfg.Log.Warn("the addresses of other agents cannot be read: only --join is tried", "file", peersKey, key.Error, err)
 	}
-	return &Peers{cfg: cfg, known: known}
+	return &Peers{cfg: cfg, known: known, unread: storage.MayPass(err)}
 }
 
 func loadPeers(store Store) (known []remembered, err error) {
@@ -152,7 +154,12 @@ func (p *Peers) ours(clusterID string) bool {
 func (p *Peers) Remember(ctx context.Context) error {
 	for ctx.Err() == nil {
 		changed := p.cfg.Gossip.Changed()
-		p.save(p.choose(ctx))
+		if p.unread {
+			p.reload()
+		}
+		if !p.unread {
+			p.save(p.choose(ctx))
+		}
 		select {
 		case <-ctx.Done():
 		case <-time.After(saveInterval):
@@ -164,6 +171,14 @@ func (p *Peers) Remember(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (p *Peers) reload() {
+	known, err := loadPeers(p.cfg.Store)
+	p.unread = storage.MayPass(err)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.known = known
 }
 
 // choose returns the agents whose addresses to save, by priority: voters, live agents whose

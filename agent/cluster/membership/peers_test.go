@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,6 +29,8 @@ type surroundings struct {
 	asked    int
 	joined   []string
 	pool     []Member // what a join adds to the members
+
+	failedReads int // how many more reads fail
 }
 
 func locked[T any](s *surroundings, f func() T) T {
@@ -58,7 +61,15 @@ func (s *surroundings) Ask(_ context.Context, address string, _ *linkpb.Question
 	return &linkpb.Answer{Answer: &linkpb.Answer_Founding{Founding: &linkpb.FoundingAnswer{MemberOf: cluster}}}, nil
 }
 
-func (s *surroundings) Load(string) ([]byte, error) { return s.file, s.diskErr }
+func (s *surroundings) Load(string) ([]byte, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failedReads > 0 {
+		s.failedReads--
+		return nil, syscall.EIO
+	}
+	return s.file, s.diskErr
+}
 
 func (s *surroundings) Save(_ string, value []byte) error {
 	return locked(s, func() error {
@@ -194,6 +205,16 @@ func TestDamagedAddressesAreWrittenAgain(t *testing.T) {
 			wantRemembered(t, p, 2)
 		})
 	}
+}
+
+func TestUnreadAddressesAreKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &surroundings{members: agentsAt(1, 1)}
+		s.runPeers(time.Second)
+		s.members, s.failedReads = agentsAt(2, 2), 3
+		p, _ := s.runPeers(time.Hour)
+		wantRemembered(t, p, 2, 1)
+	})
 }
 
 func TestAddressesOnAFailingDisk(t *testing.T) {

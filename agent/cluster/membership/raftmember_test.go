@@ -73,13 +73,13 @@ func TestMarks(t *testing.T) {
 // A new identity does not forget that an older program has used the host.
 func TestBecomeKeepsTheFirstVersion(t *testing.T) {
 	m := newMemory()
-	if v := VersionFirstOf(m); v != 0 {
-		t.Errorf("without a record: %d", v)
+	if v, err := VersionFirstOf(m); v != 0 || err != nil {
+		t.Errorf("without a record: %d, %v", v, err)
 	}
 	if err := Become(m, Identity{ServerID: "s", ClusterID: "c", VersionFirst: 2}); err != nil {
 		t.Fatal(err)
 	}
-	if got := VersionFirstOf(m); got != 2 {
-		t.Errorf("first version %d, want 2", got)
+	if got, err := VersionFirstOf(m); got != 2 || err != nil {
+		t.Errorf("first version %d, %v, want 2", got, err)
 	}
 }

@@ -108,7 +108,9 @@ func Finish(disk Disk) error {
 	}
 	n := *rec.Next
 	if !n.PutAway {
-		n.Identity.VersionFirst = membership.VersionFirstOf(disk)
+		if n.Identity.VersionFirst, err = membership.VersionFirstOf(disk); err != nil {
+			return err
+		}
 		// Until PutAway is saved, files with these names belong to the old cluster.
 		for _, name := range append(membership.Files(), MemberFile, RaftDir) {
 			if err := disk.Move(name, oldPrefix+n.Parent+"/"+name); err != nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/storage"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -93,7 +94,12 @@ func (r *Registry) remember(f *file) {
 	before := r.history
 	r.mu.Unlock()
 	if before == nil {
-		if data, err := store.Load(historyFile); err != nil || json.Unmarshal(data, &before) != nil {
+		data, err := store.Load(historyFile)
+		if storage.MayPass(err) {
+			r.cfg.Log.Warn("cannot read the tenants' first prefixes, so a change of them goes unreported", key.Error, err)
+			return // the next load tries again
+		}
+		if json.Unmarshal(data, &before) != nil {
 			before = nil
 		}
 	}

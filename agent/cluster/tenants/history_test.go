@@ -3,6 +3,7 @@ package tenants
 import (
 	"log/slog"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -43,5 +44,20 @@ func TestAChangedFirstPrefixIsReportedAcrossRestarts(t *testing.T) {
 		if !strings.Contains(got, step.want) || step.want == "" && got != "" {
 			t.Errorf("%s: the problem is %q, want %q", step.entry, got, step.want)
 		}
+	}
+}
+
+type unreadDir struct{ dataDir }
+
+func (unreadDir) Load(string) ([]byte, error) { return nil, syscall.EIO }
+
+func TestAnUnreadHistoryIsKept(t *testing.T) {
+	dir := dataDir{historyFile: []byte("{}")}
+	r := NewRegistry(Config{Store: unreadDir{dir}, Wall: time.Now, Log: slog.New(slog.DiscardHandler)})
+	if err := r.Load("tenants: {shop: {}}"); err != nil {
+		t.Fatal(err)
+	}
+	if got := string(dir[historyFile]); got != "{}" {
+		t.Errorf("the history is %s, want it unchanged", got)
 	}
 }
