@@ -24,7 +24,7 @@ type attempt struct {
 // to start one.
 func (b *Bootstrap) findCluster(ctx context.Context, v snapshot) time.Duration {
 	if copies := v.copiedServers(); len(copies) > 0 && b.warnings.Allow("copied") {
-		b.log.Error("two agents have one server id: a data directory was copied; empty one of them", "servers", strings.Join(copies, " "))
+		b.log.Error("two agents have one server id: a data directory was copied; delete nothing until raftlock status on them says which data to keep", "servers", strings.Join(copies, " "))
 	}
 	switch len(v.clusters) {
 	case 0:
