@@ -18,6 +18,7 @@ import (
 	"github.com/raftlock/raftlock/agent/daemon"
 	"github.com/raftlock/raftlock/internal/output"
 	"github.com/raftlock/raftlock/internal/shell"
+	"github.com/raftlock/raftlock/internal/storage"
 	"github.com/raftlock/raftlock/internal/version"
 	"github.com/raftlock/raftlock/telemetry"
 )
@@ -224,7 +225,7 @@ func (f *flags) run(cmd *cobra.Command) error {
 	}
 	if opt.Dev {
 		dir, err := f.devDirectory()
-		if err := errors.Join(err, os.MkdirAll(dir, 0o700)); err != nil {
+		if err := errors.Join(err, storage.MakeDir(dir)); err != nil {
 			return failure{err}
 		}
 	}

@@ -3,6 +3,7 @@
 package sidecar
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,6 +17,7 @@ import (
 	"syscall"
 
 	"github.com/raftlock/raftlock/internal/shell"
+	"github.com/raftlock/raftlock/internal/storage"
 )
 
 // installation describes how the agent was started, which decides the cure for a startup error.
@@ -31,6 +33,10 @@ func (in installation) whatToDo(err error) string {
 	var path string
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
 		path = failed.Path
+	} else if failed, ok := errors.AsType[*os.LinkError](err); ok {
+		path = failed.New
+	} else if storage.Marked(err) {
+		path = in.dataDir
 	}
 	var network *net.OpError
 	switch {
@@ -41,12 +47,61 @@ func (in installation) whatToDo(err error) string {
 			"sudo systemctl restart raftlock.socket raftlock-admin.socket raftlock.service" +
 			"\nWithout socket units, put the socket into a directory that " + userName(in.uid) +
 			" may write to, such as the unit's RuntimeDirectory="
+	case errors.Is(err, fs.ErrPermission) && in.isAboutData(err, path) && in.mayHaveData():
+		return in.keepAdvice() + cmp.Or(in.ownerAdvice(path), in.accessAdvice())
 	case errors.Is(err, fs.ErrPermission):
 		return in.permissionAdvice(path)
+	case storage.Failed(err) && in.isAboutData(err, path) && in.mayHaveData():
+		return in.keepAdvice() + in.storageCure(err)
 	case errors.Is(err, syscall.EROFS):
 		return in.readOnlyAdvice(path)
 	}
 	return ""
+}
+
+// isAboutData reports whether the agent failed at its data directory, at a file in it, or at a parent that it had to create.
+func (in installation) isAboutData(err error, path string) bool {
+	return path != "" && (within(in.dataDir, path) || within(path, in.dataDir)) && !in.isAboutSocket(err, path)
+}
+
+// mayHaveData reports whether the data directory has files, or cannot be read. No advice may then name another
+// directory: the agent would start there as a new server, without its locks and votes.
+func (in installation) mayHaveData() bool {
+	entries, err := os.ReadDir(in.dataDir)
+	return storage.Failed(err) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != "lost+found" })
+}
+
+func (in installation) keepAdvice() string {
+	return "\nkeep the directory " + in.dataDir + ": this error does not mean that its data is lost"
+}
+
+// storageCure says how to make a data directory usable again without giving it up.
+func (in installation) storageCure(err error) string {
+	const lastResort = "\nOnly if the disk cannot be repaired, see \"Data that cannot be used\" in recover.md"
+	switch {
+	case errors.Is(err, syscall.EROFS) && in.systemd:
+		return "\nIf the kernel's log (dmesg) shows disk errors, repair the file system. If the disk itself is writable, the cause is the unit's" +
+			" ProtectSystem=strict: run sudo systemctl edit raftlock, and add under [Service]: ReadWritePaths=" + shell.Quote(in.dataDir) + lastResort
+	case errors.Is(err, syscall.EROFS):
+		return "\nIf the kernel's log (dmesg) shows disk errors, repair the file system. Otherwise make its mount writable." +
+			" In a systemd unit, list the directory in ReadWritePaths=" + lastResort
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+		return "\nFree some space outside it, or enlarge the disk or the quota, and start the agent again"
+	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE), errors.Is(err, syscall.ENOMEM):
+		return "\nThe agent lacks file descriptors or memory: raise its limit, or free some on this host, and start it again"
+	}
+	return "\nRemove the cause, and start the agent again. The kernel's log (dmesg) shows whether the disk fails" + lastResort
+}
+
+// placeFlags lists the flags with which the agent can be given writable places.
+func (in installation) placeFlags(path string) string {
+	switch {
+	case path != "" && path == in.auditLog:
+		return "--audit-log"
+	case in.mayHaveData():
+		return "--socket and --admin-socket"
+	}
+	return "--data-dir, --socket and --admin-socket"
 }
 
 // isAboutSocket reports whether the agent failed to create one of its sockets, or a file beside it, such as its lock.
@@ -60,8 +115,8 @@ func (in installation) isAboutSocket(err error, path string) bool {
 
 func (in installation) readOnlyAdvice(path string) string {
 	if !in.systemd {
-		return "\nthis file system is read-only: mount a writable directory there, or name one with --data-dir, --socket and --admin-socket." +
-			" In a systemd unit, list the directory in ReadWritePaths="
+		return "\nthis file system is read-only: mount a writable directory there, or name one with " + in.placeFlags(path) +
+			". In a systemd unit, list the directory in ReadWritePaths="
 	}
 	dir := "DIRECTORY"
 	if within(in.dataDir, path) || within(path, in.dataDir) { // the second is a parent that could not be created
@@ -80,11 +135,19 @@ func (in installation) permissionAdvice(path string) string {
 		return advice
 	}
 	if in.systemd {
-		return fmt.Sprintf("\nthe agent runs as %s: check the owner and the mode of this path, and of the directories above it."+
-			" The unit also hides /home and /root (ProtectHome=yes)", userName(in.uid))
+		return in.accessAdvice()
 	}
 	return "\nthis user may not write there. To try RaftLock out, give --dev. As a service, start it by its unit (sudo systemctl start raftlock)." +
-		"\nOtherwise choose places that this user may write to, with --data-dir, --socket and --admin-socket"
+		"\nOtherwise choose places that this user may write to, with " + in.placeFlags(path)
+}
+
+// accessAdvice says how to get access to a path, and offers no other one.
+func (in installation) accessAdvice() string {
+	advice := fmt.Sprintf("\nthe agent runs as %s: check the owner and the mode of this path, and of the directories above it.", userName(in.uid))
+	if in.systemd {
+		return advice + " The unit also hides /home and /root (ProtectHome=yes)"
+	}
+	return advice + "\nAs a service, start it by its unit (sudo systemctl start raftlock). To try RaftLock out, give --dev"
 }
 
 // ownerAdvice returns a chown command if another user owns the agent's data or audit log, and otherwise "".

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/raftlock/raftlock/internal/storage"
 )
 
 func pathError(path string, errno syscall.Errno) error {
@@ -34,6 +36,8 @@ func TestWhatToDo(t *testing.T) {
 	belongs := " belongs to " + userName(owner) + ", but the agent runs as 54321"
 	byHand := installation{uid: stranger, dataDir: dir}
 	unit := installation{uid: stranger, systemd: true, dataDir: dir, auditLog: audit, sockets: []string{"/run/a.sock"}}
+	first := installation{uid: stranger, dataDir: filepath.Join(t.TempDir(), "new")}
+	keep := "keep the directory " + dir
 	restart := []string{"systemctl restart raftlock.socket", "RuntimeDirectory="}
 	bind := os.NewSyscallError("bind", syscall.EACCES)
 
@@ -44,7 +48,7 @@ func TestWhatToDo(t *testing.T) {
 		want     []string
 		unwanted string
 	}{
-		{"an ordinary user", byHand, pathError("/var/lib/raftlock", syscall.EACCES), []string{"--dev", "systemctl start raftlock", "--data-dir", "--socket"}, "chown"},
+		{"an ordinary user", first, pathError(first.dataDir, syscall.EACCES), []string{"--dev", "systemctl start raftlock", "--data-dir", "--socket"}, "chown"},
 		{"the agent needs no root", byHand, pathError("/var/lib/raftlock", syscall.EACCES), nil, "as root"},
 		{"the service's data, by hand", byHand, pathError(dir, syscall.EPERM), []string{"systemctl start raftlock"}, "chown"},
 		{"root's data, by hand", installation{uid: stranger, dataDir: "/usr"}, pathError("/usr", syscall.EPERM), []string{"belongs to root", "If only this agent uses", "chown"}, "as root"},
@@ -54,6 +58,14 @@ func TestWhatToDo(t *testing.T) {
 		{"a socket's read-only directory", unit, pathError("/run/a.sock.lock", syscall.EROFS), restart, "ProtectSystem"},
 		{"a low port", unit, &net.OpError{Op: "listen", Net: "tcp", Err: bind}, []string{"below 1024"}, "owner"},
 		{"a read-only mount", byHand, pathError(dir, syscall.EROFS), []string{"read-only", "mount"}, "systemctl"},
+		{"a read-only first start", first, pathError(first.dataDir, syscall.EROFS), []string{"mount a writable", "--data-dir"}, "keep"},
+		{"data on a read-only mount", byHand, pathError(dir, syscall.EROFS), []string{keep}, "--data-dir"},
+		{"data under a read-only unit", unit, pathError(dir, syscall.EROFS), []string{keep, "ReadWritePaths=" + dir}, "Create a directory"},
+		{"forbidden data", byHand, pathError(dir, syscall.EACCES), []string{keep}, "--data-dir"},
+		{"a read-only socket beside data", byHand, pathError("/run/a.sock.lock", syscall.EROFS), []string{"--socket"}, "--data-dir"},
+		{"an I/O error", byHand, pathError(raft, syscall.EIO), []string{keep, "dmesg"}, "empty"},
+		{"a quota", byHand, &os.LinkError{Op: "rename", New: raft, Err: syscall.EDQUOT}, []string{keep, "quota"}, "recover.md"},
+		{"no memory for mmap", byHand, storage.Mark(syscall.ENOMEM), []string{keep, "memory"}, "recover.md"},
 		{"read-only data", unit, pathError(raft, syscall.EROFS), []string{"ProtectSystem", "ReadWritePaths=" + dir}, "mount"},
 		{"a read-only parent", unit, pathError(filepath.Dir(dir), syscall.EROFS), []string{"ReadWritePaths=" + dir}, "audit"},
 		{"a read-only audit log", unit, pathError(audit, syscall.EROFS), []string{"ReadWritePaths=", "/var/log/raftlock"}, dir},
