@@ -26,6 +26,9 @@ func TestPolicyPage(t *testing.T) {
 		if d := p.Decide(policy.Caller{UID: 1001}, policy.Take, "bank/ledger"); !d.Allowed {
 			t.Error(d)
 		}
+		if remarks := p.Remarks(); len(remarks) > 0 {
+			t.Errorf("config check would warn of the example in %s: %q", page, remarks)
+		}
 		return
 	}
 	t.Errorf("%s has no example", page)

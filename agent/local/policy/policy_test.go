@@ -137,14 +137,6 @@ func TestNames(t *testing.T) {
 	}
 }
 
-func TestRulesThatNeverDecide(t *testing.T) {
-	p := parsed(t, "rules:\n- locks: a\n  who: anyone\n  may: []\n- who: [http, anyone]\n  may: [read]\n- who: user:1\n  may: [take]\n")
-	want := []string{"/etc/policy.yaml:7: this rule never decides anything, because the one in line 5 fits everybody and every lock"}
-	if got := p.Remarks(); !slices.Equal(got, want) {
-		t.Errorf("%q", got)
-	}
-}
-
 func BenchmarkDecide(b *testing.B) {
 	p := parsed(b, bank).WithIDs(ids)
 	b.ReportAllocs()

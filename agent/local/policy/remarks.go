@@ -24,16 +24,7 @@ func (p *Policy) Remarks() []string {
 			remarks = append(remarks, remark)
 		}
 	}
-	last := 0 // the line of the first rule that matches everything
-	for _, r := range p.rules {
-		if last != 0 {
-			remarks = append(remarks, fmt.Sprintf("%s:%d: this rule never decides anything, because the one in line %d fits everybody and every lock", p.file, r.line, last))
-		}
-		if len(r.locks) == 0 && slices.ContainsFunc(r.who, func(s selector) bool { return s.kind == anyone }) {
-			last = cmp.Or(last, r.line)
-		}
-	}
-	return remarks
+	return append(remarks, p.hiddenRules()...)
 }
 
 // The functions below detect probable typos in patterns, which would silently disable a deny rule.

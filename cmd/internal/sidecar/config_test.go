@@ -128,6 +128,11 @@ func TestCheckReadsThePolicy(t *testing.T) {
 	if code != 0 || !strings.Contains(errs, policy+":2: user:no-such-user does not exist on this host") {
 		t.Errorf("%d, %q", code, errs)
 	}
+	policy = written(t, "rules:\n- {locks: a/*, who: anyone, may: read}\n- {locks: a/b/*, who: user:7, may: take}\n")
+	code, _, errs = try(nil, "", "config", "check", "--policy-file", policy)
+	if want := "warning: " + policy + ":3: this rule never decides anything"; code != 0 || !strings.Contains(errs, want) {
+		t.Errorf("got status %d and %q, want 0 and %q", code, errs, want)
+	}
 	policy = written(t, "rules:\n- locks: bank/*, ci/*\n  who: anyone\n  may: []\n")
 	code, out, errs := try(nil, "", "config", "check", "--policy-file", policy)
 	if code != 0 || out != policy+": ok\n" || !strings.Contains(errs, "warning: "+policy+`:2: "bank/*, ci/*" probably matches nothing`) {
