@@ -32,7 +32,12 @@ func (r *rules) refusal(c policy.Caller, v policy.Verb, lock string) string {
 type sessionRules struct{ *rules }
 
 func (r sessionRules) MayNotTake(p session.Peer, lock string) string {
-	return r.refusal(callerOf(p.(*process).peer), policy.Take, lock)
+	peer := p.(*process).peer
+	why := r.refusal(callerOf(peer), policy.Take, lock)
+	if why != "" {
+		r.denials.record(peer, r.Decide(callerOf(peer), policy.Take, lock))
+	}
+	return why
 }
 
 func (r sessionRules) Open(p session.Peer, sessions int) policy.Over {
@@ -83,6 +88,11 @@ type requestRules struct{ *rules }
 
 func (r requestRules) MayNot(ctx context.Context, v policy.Verb, lock string) string {
 	return r.refusal(callerIn(ctx), v, lock)
+}
+
+func (r requestRules) LogDenial(ctx context.Context, v policy.Verb, lock string) {
+	peer, _ := peerIn(ctx)
+	r.denials.record(peer, r.Decide(callerIn(ctx), v, lock))
 }
 
 func (r requestRules) Request(ctx context.Context, lock string) policy.Over {

@@ -33,7 +33,11 @@ type ruled struct {
 // underPolicy starts an agent whose policy is text. In text, ME is this process's user.
 func underPolicy(t *testing.T, text string) *ruled {
 	t.Helper()
-	o := alone(t)
+	return underPolicyWith(t, alone(t), text)
+}
+
+func underPolicyWith(t *testing.T, o Options, text string) *ruled {
+	t.Helper()
 	o.HTTP, o.HTTPWrites = "127.0.0.1:0", true
 	o.PolicyFile = filepath.Join(t.TempDir(), "policy.yaml")
 	write(t, o.PolicyFile, policyOf(text))

@@ -38,6 +38,8 @@ type rules struct {
 	host string // for the texts of refusals
 	log  *slog.Logger
 	now  atomic.Pointer[policy.Policy]
+	// denials logs the requests that the rules deny.
+	denials *denials
 	// counts tracks each user's quota usage. clock reads the host's CLOCK_BOOTTIME.
 	counts *policy.Counts
 	clock  func() time.Duration
@@ -114,6 +116,7 @@ func openRules(o Options, clock func() time.Duration) (*rules, error) {
 		return nil, err
 	}
 	r := &rules{path: o.PolicyFile, host: o.Name, log: o.Log, clock: clock, known: content, told: func() {}, refusedChanges: make(chan refusedChange, 1)}
+	r.denials = newDenials(o.Log)
 	changes := make(chan struct{})
 	r.changes.Store(&changes)
 	r.logged = r.install(context.Background(), p)

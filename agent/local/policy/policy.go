@@ -40,12 +40,14 @@ type rule struct {
 // Decision is the result of a permission check.
 type Decision struct {
 	Allowed bool
+	// Verb and Lock are what was asked for.
+	Verb Verb
+	Lock string
+	// Line is the line of the rule that decided, or 0 if no rule fits.
+	Line int
 
 	file   string
-	line   int // of the rule that decided; 0: no rule fits
 	caller Caller
-	verb   Verb
-	lock   string
 	doubt  doubt
 }
 
@@ -58,7 +60,7 @@ type doubt struct {
 
 // Decide answers whether a caller may do something with a lock.
 func (p *Policy) Decide(c Caller, v Verb, lock string) Decision {
-	d := Decision{file: p.file, caller: c, verb: v, lock: lock}
+	d := Decision{file: p.file, caller: c, Verb: v, Lock: lock}
 	for i := range p.rules {
 		r := &p.rules[i]
 		if !covers(r.locks, lock) {
@@ -71,7 +73,7 @@ func (p *Policy) Decide(c Caller, v Verb, lock string) Decision {
 		switch allows := r.allows(v); {
 		case fits == no, fits == maybe && allows:
 		default:
-			d.Allowed, d.line = allows, r.line
+			d.Allowed, d.Line = allows, r.line
 			return d
 		}
 	}
@@ -94,13 +96,13 @@ func (d Decision) String() string {
 	if d.Allowed {
 		may, does = "may", "allows"
 	}
-	text := fmt.Sprintf("%s %s %s %s: %s:%d %s it", d.caller, may, d.verb, d.lock, d.file, d.line, does)
-	if d.line == 0 {
-		text = fmt.Sprintf("%s %s %s %s: no rule in %s allows it", d.caller, may, d.verb, d.lock, d.file)
+	text := fmt.Sprintf("%s %s %s %s: %s:%d %s it", d.caller, may, d.Verb, d.Lock, d.file, d.Line, does)
+	if d.Line == 0 {
+		text = fmt.Sprintf("%s %s %s %s: no rule in %s allows it", d.caller, may, d.Verb, d.Lock, d.file)
 	}
 	switch {
 	case d.Allowed || d.doubt.why == "":
-	case d.doubt.line == d.line:
+	case d.doubt.line == d.Line:
 		text += ", because " + d.doubt.why
 	default:
 		text += fmt.Sprintf(". Line %d might, but %s", d.doubt.line, d.doubt.why)

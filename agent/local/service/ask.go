@@ -20,8 +20,8 @@ func (s *API) AskRelease(ctx context.Context, q *api.AskReleaseRequest) (*api.As
 		return nil, err
 	}
 	defer leave()
-	if why := s.mayNot(ctx, policy.Take, q.Lock); why != "" {
-		return nil, refused(api.Reason_REASON_DENIED, why)
+	if err := s.authorize(ctx, policy.Take, q.Lock); err != nil {
+		return nil, err
 	}
 	if s.cfg.Policy != nil {
 		if over := s.cfg.Policy.Request(ctx, q.Lock); over.Text != "" {

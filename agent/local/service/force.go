@@ -26,8 +26,8 @@ func (s *API) ForceRelease(ctx context.Context, q *api.ForceReleaseRequest) (*ap
 	if s.cfg.Policy == nil {
 		return nil, refused(api.Reason_REASON_DENIED, "there is no policy (--policy-file) that allows users to force-release locks; ask the administrator of this host")
 	}
-	if why := s.mayNot(ctx, policy.ForceRelease, q.Lock); why != "" {
-		return nil, refused(api.Reason_REASON_DENIED, why)
+	if err := s.authorize(ctx, policy.ForceRelease, q.Lock); err != nil {
+		return nil, err
 	}
 	return s.forceRelease(ctx, q, s.a.Sessions().IdentityInLog(identity))
 }

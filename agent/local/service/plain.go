@@ -207,8 +207,8 @@ func (s *API) waitOver(ctx context.Context, q *api.AcquireRequest, err error) er
 		return refusal(reasons.Table[api.Reason_REASON_HELD].Code, api.Reason_REASON_HELD, true,
 			"the wait timed out; the lock was granted too late and has been released; try again later, or wait longer")
 	}
-	if why := s.mayNot(ctx, policy.Take, q.Lock); why != "" {
-		return refused(api.Reason_REASON_DENIED, why) // the policy has changed since the wait began
+	if err := s.authorize(ctx, policy.Take, q.Lock); err != nil {
+		return err // the policy has changed since the wait began
 	}
 	var holder *api.Holder
 	if r, err := s.get(left, &api.GetRequest{Lock: q.Lock, Brief: true}); err == nil {

@@ -24,6 +24,9 @@ type Policy interface {
 	// MayNot returns why the caller of a request may not do something with a lock, or "" if
 	// the caller may.
 	MayNot(ctx context.Context, v policy.Verb, lock string) string
+	// LogDenial logs that MayNot has denied a request. It is not called for the locks that a list
+	// or a watch leaves out.
+	LogDenial(ctx context.Context, v policy.Verb, lock string)
 	// Decide explains a decision to administrators.
 	Decide(c policy.Caller, v policy.Verb, lock string) policy.Decision
 	// Request charges a request to the caller's rate quotas. lock is empty if the request names
@@ -53,6 +56,16 @@ func (s *API) mayNot(ctx context.Context, v policy.Verb, lock string) string {
 	return s.cfg.Policy.MayNot(ctx, v, lock)
 }
 
+// authorize refuses a request that the policy's rules deny, and logs that.
+func (s *API) authorize(ctx context.Context, v policy.Verb, lock string) error {
+	why := s.mayNot(ctx, v, lock)
+	if why == "" {
+		return nil
+	}
+	s.cfg.Policy.LogDenial(ctx, v, lock)
+	return refused(api.Reason_REASON_DENIED, why)
+}
+
 // admitRead refuses a read that a quota or a rule does not allow.
 func (s *API) admitRead(ctx context.Context, lock string) error {
 	if s.cfg.Policy == nil {
@@ -61,10 +74,7 @@ func (s *API) admitRead(ctx context.Context, lock string) error {
 	if over := s.cfg.Policy.Request(ctx, lock); over.Text != "" {
 		return exceeds(over)
 	}
-	if why := s.mayNot(ctx, policy.Read, lock); why != "" {
-		return refused(api.Reason_REASON_DENIED, why)
-	}
-	return nil
+	return s.authorize(ctx, policy.Read, lock)
 }
 
 // claim checks an acquire against the policy, and charges it to the caller's quotas. If the policy
@@ -88,6 +98,9 @@ func (s *API) claim(ctx context.Context, q *api.AcquireRequest, terms *command.T
 		return nil, &api.AcquireResponse{Lock: r.Lock}, nil
 	case err == nil, isFor(err, api.Reason_REASON_NOT_HELD), isFor(err, api.Reason_REASON_NOT_OWNER):
 		s.cfg.Metrics.Acquired(measure.Refused)
+		if isFor(no, api.Reason_REASON_DENIED) { // only now is it certain that this is no renewal
+			s.cfg.Policy.LogDenial(ctx, policy.Take, q.Lock)
+		}
 		return nil, nil, no
 	default:
 		return nil, nil, err

@@ -311,6 +311,8 @@ func (rulesOfTest) MayNot(_ context.Context, v policy.Verb, lock string) string 
 	return ""
 }
 
+func (rulesOfTest) LogDenial(context.Context, policy.Verb, string) {}
+
 func (r rulesOfTest) Request(context.Context, string) policy.Over { return r.over }
 
 func (rulesOfTest) Keep(context.Context, *policy.Claim, policy.PlainHold) {}

@@ -15,6 +15,7 @@ import (
 // for retries. Its methods must not block or call the Host.
 type Policy interface {
 	// MayNotTake returns the reason why a process may not take a lock, or "" if it may.
+	// It logs a denial, so call it only for a request that is then refused.
 	MayNotTake(p Peer, lock string) string
 	// Open checks the user's quota for one more session. sessions is the user's current count.
 	Open(p Peer, sessions int) policy.Over
