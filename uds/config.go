@@ -24,6 +24,10 @@ const (
 	StopTimeoutDefault       = 2 * time.Second
 )
 
+// filesPerConnection is the share of the limit on open files for each connection. A connection needs
+// up to two, and the rest is left for the agent's other work.
+const filesPerConnection = 4
+
 // MessageBytesMax is the largest size of a gRPC message from a client. The size of answers
 // is up to their handlers.
 const MessageBytesMax = 4 << 20
@@ -109,7 +113,7 @@ func (c Config) withDefaults() Config {
 		c.HTTP = http.HandlerFunc(notImplemented)
 	}
 	if c.Connections == 0 {
-		c.Connections = min(ConnectionsDefault, DescriptorsMax()/4)
+		c.Connections = min(ConnectionsDefault, DescriptorsMax()/filesPerConnection)
 	}
 	c.FirstBytesTimeout = cmp.Or(c.FirstBytesTimeout, FirstBytesTimeoutDefault)
 	c.StopTimeout = cmp.Or(c.StopTimeout, StopTimeoutDefault)

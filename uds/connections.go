@@ -23,6 +23,7 @@ const reserved = 16
 // that leaks idle connections therefore cannot lock others out.
 type connections struct {
 	max, userMax int
+	advice       string // what to do when a limit is reached
 	own          uint32
 	presence     presence // its mutex is locked after mu
 
@@ -39,10 +40,22 @@ func newConnections(most int) *connections {
 	return &connections{
 		max:     most,
 		userMax: max(1, most/4*3),
+		advice:  adviceAtLimit(DescriptorsMax()),
 		own:     uint32(os.Geteuid()),
 		open:    make(map[*conn]struct{}),
 		users:   make(map[uint32]int),
 	}
+}
+
+// adviceAtLimit returns the cure for too many connections, for an agent that could open this many
+// files at its start. More files help only until they allow ConnectionsDefault.
+func adviceAtLimit(files int) string {
+	const enough = ConnectionsDefault * filesPerConnection
+	if files < enough {
+		return fmt.Sprintf("the limit is this low because the agent may open only %d files: "+
+			"unless one process leaks connections, raise the agent's LimitNOFILE (ulimit -n) to at least %d, and restart it", files, enough)
+	}
+	return "this limit cannot be raised: share one client within each process and close unused ones, or run fewer processes on this host"
 }
 
 // add adds a new connection, and may close an idle one to make room.
@@ -64,12 +77,11 @@ func (l *connections) admit(c *conn) (replaced *conn, err error) {
 	switch {
 	case l.users[uid] >= l.userMax:
 		if replaced = l.longestIdle(func(other *conn) bool { return other.peer.UID == uid }); replaced == nil {
-			return nil, fmt.Errorf("%w: %s has %d, which is the limit; %s; share one client within each process, and close those that are not needed",
-				errFullUser, c.peer.Identity(), l.userMax, l.culprit())
+			return nil, fmt.Errorf("%w: %s has %d, which is the limit; %s; %s", errFullUser, c.peer.Identity(), l.userMax, l.culprit(), l.advice)
 		}
 	case len(l.open) >= most:
 		if replaced = l.longestIdle(func(*conn) bool { return true }); replaced == nil {
-			return nil, fmt.Errorf("%w: %d are in use, which is the limit; %s; more open files (LimitNOFILE) allow up to %d", errFull, len(l.open), l.culprit(), ConnectionsDefault)
+			return nil, fmt.Errorf("%w: %d are in use, which is the limit; %s; %s", errFull, len(l.open), l.culprit(), l.advice)
 		}
 	}
 	if replaced != nil {

@@ -3,6 +3,8 @@ package uds
 import (
 	"errors"
 	"net"
+	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -89,4 +91,31 @@ func TestLongestIdleIsReplaced(t *testing.T) {
 			l.remove(want)
 		}
 	})
+}
+
+// LimitNOFILE is named where a higher one would help, and only there.
+func TestRefusalsNameTheLimitOnFiles(t *testing.T) {
+	for files, want := range map[int]string{
+		1024: "may open only 1024 files: unless one process leaks connections, raise the agent's LimitNOFILE (ulimit -n) to at least 8192",
+		8191: "may open only 8191 files",
+		8192: "this limit cannot be raised: share one client",
+	} {
+		l := newConnections(1)
+		l.advice = adviceAtLimit(files)
+		first := &conn{peer: &Peer{UID: 61001}}
+		if err := l.add(first); err != nil {
+			t.Fatal(err)
+		}
+		l.begin(first)
+		for uid, limit := range map[uint32]error{61001: errFullUser, 61002: errFull} {
+			if err := l.add(&conn{peer: &Peer{UID: uid}}); !errors.Is(err, limit) || !strings.Contains(err.Error(), want) {
+				t.Errorf("with %d files: got %q, want %q with %q", files, err, limit, want)
+			}
+		}
+	}
+	for cause, want := range map[error]bool{syscall.EMFILE: true, syscall.ENFILE: false, syscall.ENOMEM: false} {
+		if err := newConnections(1).shortage(cause); strings.Contains(err.Error(), "LimitNOFILE") != want {
+			t.Errorf("got %q, want LimitNOFILE to be named: %t", err, want)
+		}
+	}
 }

@@ -53,7 +53,10 @@ func (l *connections) shortage(err error) error {
 	if cause, ok := errors.AsType[syscall.Errno](err); ok {
 		err = cause // the call that met it does not matter
 	}
+	if errors.Is(err, syscall.EMFILE) { // the other shortages are the host's, and a higher limit would not help
+		err = fmt.Errorf("%w; it may open %d files (LimitNOFILE)", err, DescriptorsMax())
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return fmt.Errorf("the agent cannot take another connection: %w; it may open %d files (LimitNOFILE); %s", err, DescriptorsMax(), l.culprit())
+	return fmt.Errorf("the agent cannot take another connection: %w; %s", err, l.culprit())
 }

@@ -83,7 +83,7 @@ func TestLeakedConnections(t *testing.T) {
 			leaked = append(leaked, conn)
 		}
 	}
-	h.tellsEverybody(fmt.Sprintf("of them from pid %d;", os.Getpid()))
+	h.tellsEverybody(fmt.Sprintf("of them from pid %d; the limit is this low because the agent may open only 256 files", os.Getpid()))
 	for _, conn := range leaked {
 		must(t, conn.Close())
 	}
