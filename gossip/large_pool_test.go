@@ -153,7 +153,7 @@ func newIPs(n int) (ips []string) {
 	return ips
 }
 
-// docs/limits.md has this test's figures for RAFTLOCK_AGENTS=250.
+// docs/limits.md has this test's figures for RAFTLOCK_AGENTS=250. That size needs 90 s of CPU time.
 func TestLargePoolConverges(t *testing.T) {
 	text := os.Getenv("RAFTLOCK_AGENTS")
 	if text == "" {
