@@ -132,7 +132,7 @@ func (a *Agent) blockedPorts(members *linkpb.MembersAnswer) (causes []string) {
 const (
 	checkPeerPort   = "; if this persists, check the firewall (TCP, the peer port) and the load on both hosts" + checkPath
 	checkAddress    = "; if this persists, check that the agent still listens at that address, the firewall (TCP, the peer port) and the load on both hosts" + checkPath
-	checkGossipPort = "; if this persists, check the firewall (UDP and TCP, the gossip port)" + checkPath
+	checkGossipPort = "; if this persists, check the firewall (UDP and TCP, the gossip port) and the load on both hosts" + checkPath
 	checkPath       = ", and look for lost packets or a full link"
 )
 

@@ -79,7 +79,7 @@ func (p *Pool) UDPProblem() string {
 	return problem
 }
 
-// diagnoseUDP is UDPProblem. blocked is true if no cause is known but the network.
+// diagnoseUDP is UDPProblem. blocked is true if the agent knows no cause but the network or overload.
 func (p *Pool) diagnoseUDP() (problem string, blocked bool) {
 	port, keys, loopback := p.gossipAddress().Port(), p.metadata().keys, p.ownLoopback()
 	w := &p.udp
@@ -99,7 +99,7 @@ func (p *Pool) diagnoseUDP() (problem string, blocked bool) {
 	cause, otherwise := "this host's firewall does not let gossip send UDP", ""
 	if !w.unsent {
 		cause = "gossip reaches " + strings.Join(w.agents, ", ") + " over TCP, but not over UDP"
-		otherwise = "; if the port is open, look for lost packets or a full link"
+		otherwise = "; if the port is open, look for an overloaded host, lost packets or a full link"
 	}
 	return fmt.Sprintf("%s: allow UDP port %d between all hosts; until then, agents learn late of hosts that come or go%s", cause, port, otherwise), true
 }

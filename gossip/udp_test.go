@@ -11,7 +11,7 @@ import (
 
 func TestBlockedUDPIsLoggedOnce(t *testing.T) {
 	for line, want := range map[string]string{
-		"[WARN] memberlist: Was able to connect to h#2#1f over TCP but UDP probes failed, network may be misconfigured":                     "gossip reaches h#2 over TCP, but not over UDP: allow UDP port 7946",
+		"[WARN] memberlist: Was able to connect to h#2#1f over TCP but UDP probes failed, network may be misconfigured":                     "gossip reaches h#2 over TCP, but not over UDP: allow UDP port 7946 between all hosts; until then, agents learn late of hosts that come or go; if the port is open, look for an overloaded host",
 		"[ERR] memberlist: Failed to send gossip to 10.0.0.2:7946: write udp 10.0.0.1:7946->10.0.0.2:7946: sendto: operation not permitted": "does not let gossip send UDP: allow UDP port 7946",
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -96,7 +96,8 @@ func TestAlertsForFirewalls(t *testing.T) {
 	cut.says(t, "healthy:  no: ")
 	// Gossip fails in both directions, so it does not matter which of the two has the rules.
 	whoeverLeads(t, r.leader, deaf, "status at the leader", func(leader, follower *agent) error {
-		return leader.saysNow(t, "healthy:  degraded", cut.name, follower.name+" answers the leader, but gossip does not hear it")
+		return leader.saysNow(t, "healthy:  degraded", cut.name, follower.name+" answers the leader, but gossip does not hear it",
+			"the gossip port) and the load on both hosts")
 	})
 	whoeverLeads(t, r.leader, deaf, "an alert for the follower", func(_, follower *agent) error {
 		return p.firesNow(hasProblem + follower.name + " gossip")
