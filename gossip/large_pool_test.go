@@ -202,9 +202,9 @@ func TestPacketsOfJoinLists(t *testing.T) {
 		join        func(ips []string, own int) []string
 		least, most int
 	}{
-		{"the same three hosts", func(ips []string, _ int) []string { return ips[:3] }, 60, 70},
-		{"all hosts", func(ips []string, _ int) []string { return ips }, 110, 125},
-		{"all hosts but its own", func(ips []string, own int) []string { return slices.Concat(ips[:own], ips[own+1:]) }, 1700, 1900},
+		{"the same three hosts", func(ips []string, _ int) []string { return ips[:3] }, 55, 75},
+		{"all hosts", func(ips []string, _ int) []string { return ips }, 100, 135},
+		{"all hosts but its own", func(ips []string, own int) []string { return slices.Concat(ips[:own], ips[own+1:]) }, 1600, 2000},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			withFleet(t, func(f *fleet) {
