@@ -42,9 +42,11 @@ func Marked(err error) bool { return errors.As(err, new(marked)) }
 // MakeDir creates a directory and its parents, for this user alone, unless it exists. It returns the error of a
 // failed stat, which os.MkdirAll would report as "file exists".
 func MakeDir(path string) error {
-	info, err := os.Stat(path)
-	if Failed(err) || err == nil && info.IsDir() {
-		return err
+	err := os.MkdirAll(path, 0o700)
+	if errors.Is(err, fs.ErrExist) {
+		if _, statErr := os.Stat(path); Failed(statErr) {
+			return statErr
+		}
 	}
-	return os.MkdirAll(path, 0o700)
+	return err
 }
