@@ -57,7 +57,7 @@ func TestWhatToDo(t *testing.T) {
 		{"a socket's lock", unit, pathError("/run/a.sock.lock", syscall.EACCES), restart, "owner"},
 		{"a socket's read-only directory", unit, pathError("/run/a.sock.lock", syscall.EROFS), restart, "ProtectSystem"},
 		{"a low port", unit, &net.OpError{Op: "listen", Net: "tcp", Err: bind}, []string{"below 1024"}, "owner"},
-		{"a read-only mount", byHand, pathError(dir, syscall.EROFS), []string{"read-only", "mount"}, "systemctl"},
+		{"a read-only mount", first, pathError(first.dataDir, syscall.EROFS), []string{"read-only", "mount"}, "systemctl"},
 		{"a read-only first start", first, pathError(first.dataDir, syscall.EROFS), []string{"mount a writable", "--data-dir"}, "keep"},
 		{"data on a read-only mount", byHand, pathError(dir, syscall.EROFS), []string{keep}, "--data-dir"},
 		{"data under a read-only unit", unit, pathError(dir, syscall.EROFS), []string{keep, "ReadWritePaths=" + dir}, "Create a directory"},
