@@ -1,11 +1,10 @@
 package storage
 
 import (
-	"cmp"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -25,11 +24,12 @@ func TestMain(m *testing.M) {
 }
 
 var (
+	numbers          = regexp.MustCompile(`\d+`)
 	wrongCause       = regexp.MustCompile(`is damaged|is incomplete|must be owned|file exists|was deleted|empty directory|another agent`)
 	anotherDirectory = regexp.MustCompile(`with --data-dir|mount a writable|Create a directory`)
 )
 
-// workers is how many agents share the operations of one role. They mostly wait.
+// workers is how many agents share the operations of one role. More would starve each other on a small host.
 const workers = 6
 
 func TestEachOperationOfAStartFails(t *testing.T) {
@@ -39,7 +39,6 @@ func TestEachOperationOfAStartFails(t *testing.T) {
 		"voter": voter, "large voter": largeVoter, "forwarder": forwarder, "first start": firstStart,
 	} {
 		t.Run(role, func(t *testing.T) {
-			t.Parallel()
 			var sum counts
 			var group sync.WaitGroup
 			for worker := range workers {
@@ -67,15 +66,19 @@ func (s *subject) failShare(worker int, sum *counts) {
 	if !sound.ready || len(operations) == 0 {
 		s.t.Fatalf("a start without a fault has %d operations, and ends with %+v", len(operations), sound)
 	}
-	// The workers' agents may do things in different orders.
-	slices.SortStableFunc(operations, func(a, b operation) int { return cmp.Or(cmp.Compare(a.call, b.call), cmp.Compare(a.path, b.path)) })
-	for i, op := range operations {
+	for _, op := range operations {
 		for _, f := range faults {
-			if i%workers == worker && f.appliesTo(op) {
+			if s.workerOf(op) == worker && f.appliesTo(op) {
 				s.fail(op, f, sum)
 			}
 		}
 	}
+}
+
+// workerOf ignores what differs among the workers: the directory, and the numbers in a snapshot's name.
+func (s *subject) workerOf(op operation) int {
+	file := numbers.ReplaceAllString(strings.TrimPrefix(op.path, s.dir), "")
+	return (int(crc32.ChecksumIEEE([]byte(op.call+file))>>1) + op.nth) % workers
 }
 
 // fail starts the agent with one fault, and then without it.
@@ -87,10 +90,11 @@ func (s *subject) fail(op operation, f fault, sum *counts) {
 		return
 	}
 	sum.hit.Add(1)
+	what := fmt.Sprintf("%s at %s number %d of %q (lasting: %t)", f.name, op.call, op.nth, strings.TrimPrefix(op.path, s.dir), f.lasting)
 	if o.exited {
 		sum.exits.Add(1)
+		s.t.Logf("%s: exit status %d", what, o.status)
 	}
-	what := fmt.Sprintf("%s at %s number %d of %q (lasting: %t)", f.name, op.call, op.nth, strings.TrimPrefix(op.path, s.dir), f.lasting)
 	if problem := s.wrongMessage(op, f, o); problem != "" {
 		sum.wrong.Add(1)
 		s.t.Errorf("%s: %s:\n%s", what, problem, o.output)
