@@ -43,8 +43,8 @@ func Marked(err error) bool { return errors.As(err, new(marked)) }
 // failed stat, which os.MkdirAll would report as "file exists".
 func MakeDir(path string) error {
 	err := os.MkdirAll(path, 0o700)
-	if errors.Is(err, fs.ErrExist) {
-		if _, statErr := os.Stat(path); Failed(statErr) {
+	if failed, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrExist) {
+		if _, statErr := os.Stat(failed.Path); Failed(statErr) {
 			return statErr
 		}
 	}
