@@ -185,7 +185,7 @@ func (s *subject) start(errorText string, flags ...string) (_ outcome, trace str
 	must(s.t, err)
 
 	var o outcome
-	for began := time.Now(); !o.exited && !o.ready && time.Since(began) < patience; {
+	for end := time.Now().Add(patience); !o.exited && !o.ready && time.Now().Before(end); {
 		select {
 		case <-process.Done():
 			o.exited, o.status = true, cmd.ProcessState.ExitCode()
@@ -193,8 +193,8 @@ func (s *subject) start(errorText string, flags ...string) (_ outcome, trace str
 			o.state, o.ready = s.ask()
 		}
 		o.output = s.read(log.Name())
-		if errorText != "" && strings.Contains(o.output, errorText) && time.Since(began) > retryTime {
-			break
+		if errorText != "" && strings.Contains(o.output, errorText) {
+			end, errorText = time.Now().Add(retryTime), ""
 		}
 	}
 	process.Kill()

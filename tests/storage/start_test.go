@@ -105,7 +105,7 @@ func (s *subject) fail(op operation, f fault, sum *counts) {
 // wrongMessage says what is wrong with the output of a start, or returns "". An agent that gets ready may be silent.
 func (s *subject) wrongMessage(op operation, f fault, o outcome) string {
 	said := o.output
-	if _, last, ok := strings.Cut(said, "raftlock-sidecar: "); ok {
+	if _, last, ok := strings.Cut(said, "raftlock-sidecar:"); ok {
 		said = last // an operator who sees the exit reads only this
 	}
 	files, _ := os.ReadDir(s.dir) // a first start may not have created it
