@@ -121,6 +121,7 @@ var byChance = []struct {
 	{regexp.MustCompile(`\b[0-9a-f]{16,}(-\d+-[0-9a-f]+)?\b`), "ID"},
 	{regexp.MustCompile(`(term |"(term|state_bytes|state_max_bytes|memory_bytes)":)\d+`), "${1}N"},
 	{regexp.MustCompile(`\b\d+[sm]\b`), "TIME"},
+	{regexp.MustCompile(`(a write takes )\d+ms`), "${1}TIME"},
 	{regexp.MustCompile(` +ID\b`), " ID"},
 	{regexp.MustCompile(`\bID +`), "ID "},
 }

@@ -46,6 +46,14 @@ var agentSituations = []situation{
 		w.Voters[2].Host.Disk.Stall(time.Hour)
 		return w.Forwarders[0]
 	}, nil},
+	{"disk-slow", func(w *world) *sim.Member {
+		w.Voters[2].Host.Disk.SetDelay(400 * time.Millisecond)
+		return w.Voters[1]
+	}, nil},
+	{"disk-nearly-full", func(w *world) *sim.Member {
+		w.Voters[2].Host.Disk.SetFree(1 << 20)
+		return w.Voters[1]
+	}, nil},
 	{"no-quorum", func(w *world) *sim.Member {
 		w.loseVoters()
 		return w.Voters[0]
