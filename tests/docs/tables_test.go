@@ -188,7 +188,7 @@ var marked = regexp.MustCompile("`([^`]+)`")
 var (
 	// messageLine matches the lines of docs/operate.md that quote messages.
 	messageLine = regexp.MustCompile(`(?m)^(### |Also: |Messages: ).*`)
-	searchOfLog = regexp.MustCompile(`journalctl .*grep -E '([^']+)'`)
+	searchOfLog = regexp.MustCompile(`journalctl .*grep (?:-E )?'([^']+)'`)
 )
 
 // The pages tell operators to look for certain lines in the log. The agent's code must contain them.
@@ -200,7 +200,7 @@ func TestLinesOfTheLogExist(t *testing.T) {
 			lines = append(lines, m[1])
 		}
 	}
-	for _, m := range searchOfLog.FindAllStringSubmatch(read(t, "docs/alerts.md")+read(t, "docs/incident.md"), -1) {
+	for _, m := range searchOfLog.FindAllStringSubmatch(read(t, "docs/alerts.md")+read(t, "docs/incident.md")+read(t, "docs/repair.md"), -1) {
 		lines = append(lines, strings.Split(m[1], "|")...)
 	}
 	sources := sources(t)

@@ -26,7 +26,7 @@ func TestEachKindOfTenantsProblemHasItsGaugeAndItsCure(t *testing.T) {
 		t.Fatal("found no kind")
 	}
 	for _, kind := range kinds {
-		for _, page := range []string{"docs/metrics.md", "docs/alerts.md"} { // another test compares the first with the gauges
+		for _, page := range []string{"docs/metrics.md", "docs/repair.md"} { // another test compares the first with the gauges
 			if !strings.Contains(read(t, page), "`"+kind[1]+"`") {
 				t.Errorf("%s lacks %s", page, kind[1])
 			}
