@@ -121,7 +121,7 @@ func TestNamesOverOTLP(t *testing.T) {
 }
 
 // Each alert says what is wrong and what to do, and links to its own section of the manual, which
-// begins with what to type. The page has no other sections.
+// begins with its meaning and with what to type. The page has no other sections.
 func TestAlertsSayWhatToDo(t *testing.T) {
 	const page = "docs/alerts.md"
 	sections := map[string]string{}
@@ -139,7 +139,7 @@ func TestAlertsSayWhatToDo(t *testing.T) {
 			t.Errorf("%s links to %q, want %q", r.Alert, got, want)
 		}
 		if !beginsWithCommand.MatchString(sections[r.Alert]) {
-			t.Errorf("%s has no section %s that begins with where to type, and a block of sh", page, r.Alert)
+			t.Errorf("%s has no section %s that begins with a sentence on its meaning, one on where to type, and a block of sh", page, r.Alert)
 		}
 		delete(sections, r.Alert)
 	}
@@ -148,7 +148,7 @@ func TestAlertsSayWhatToDo(t *testing.T) {
 	}
 }
 
-var beginsWithCommand = regexp.MustCompile("^\n.+:\n\n(<!-- .+ -->\n)?```sh\n")
+var beginsWithCommand = regexp.MustCompile("^\n.+[.] .+:\n\n(<!-- .+ -->\n)?```sh\n")
 
 // Prometheus' own tool runs the alerts on made-up metrics.
 func TestAlertsFire(t *testing.T) {
