@@ -30,6 +30,9 @@
 // agent and a home directory of its own. What one block exports, the later blocks of the
 // page can use.
 //
+// The pages for failures show output that no reader can produce at will. trouble_test.go compares
+// each line of it with what real agents and clients print, whatever the block's marks say.
+//
 // A guide for operators shows only what they type. Its test supplies the cluster, does what the
 // prose says, and puts real paths, addresses and hashes into the blocks: see procedure_test.go.
 package docs
