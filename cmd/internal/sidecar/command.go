@@ -163,7 +163,7 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.StringVar(&o.AdminSocket, "admin-socket", o.AdminSocket, "Unix socket for administrators (the agent's user and root)")
 	s.StringVar(&o.Bind, "bind", o.Bind, "IP address to listen on for other agents, or its interface (eth0) or subnet (10.0.0.0/16)")
 	s.StringVar(&o.Advertise, "advertise", o.Advertise, "IP address that other agents dial (default: --bind)")
-	s.IntVar(&o.GossipPort, "gossip-port", o.GossipPort, "UDP and TCP port for gossip; the same on every host")
+	s.IntVar(&o.GossipPort, "gossip-port", o.GossipPort, "UDP and TCP port for gossip; usually the same on every host")
 	s.IntVar(&o.PeerPort, "peer-port", o.PeerPort, "TCP port for Raft and forwarded requests")
 	s.Var(&words{to: &o.Join}, "join", "agents to join, as host[:port] (default port: --gossip-port, or 7953 for a tenant); retried forever")
 	s.IntVar(&o.Expect, "expect", o.Expect, "initial number of voters: 1, 3 or 5; the same on every agent")
