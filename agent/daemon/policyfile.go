@@ -80,7 +80,7 @@ func (o Options) policyRemarks() []string {
 	if err != nil {
 		return nil
 	}
-	return r.now.Load().Remarks()
+	return r.logged
 }
 
 // readPolicy reads a policy, and returns the content of its file too.
@@ -119,7 +119,8 @@ func openRules(o Options, clock func() time.Duration) (*rules, error) {
 	r.denials = newDenials(o.Log)
 	changes := make(chan struct{})
 	r.changes.Store(&changes)
-	r.logged = r.install(context.Background(), p)
+	r.install(context.Background(), p)
+	r.logged = r.now.Load().Remarks()
 	r.counts = policy.NewCounts(r.now.Load())
 	return r, nil
 }
@@ -133,29 +134,29 @@ func (r *rules) use(ctx context.Context, p *policy.Policy) {
 	if !changed {
 		p = r.now.Load()
 	}
-	remarks := r.install(ctx, p)
-	if !slices.Equal(remarks, r.logged) {
+	r.install(ctx, p)
+	if !changed && maps.Equal(ids, r.ids) {
+		return
+	}
+	r.counts.Use(r.now.Load())
+	next := make(chan struct{})
+	close(*r.changes.Swap(&next))
+	r.told()
+	// The remarks come last, because comparing thousands of rules with each other takes a while.
+	if remarks := r.now.Load().Remarks(); !slices.Equal(remarks, r.logged) {
 		r.logged = remarks
 		for _, remark := range remarks {
 			r.log.Warn("possible mistake in the policy", "reason", remark)
 		}
 	}
-	if changed || !maps.Equal(ids, r.ids) {
-		r.counts.Use(r.now.Load())
-		next := make(chan struct{})
-		close(*r.changes.Swap(&next))
-		r.told()
-	}
 }
 
 // install looks up the users of p, and makes p the active policy. The caller holds mu.
-func (r *rules) install(ctx context.Context, p *policy.Policy) (remarks []string) {
+func (r *rules) install(ctx context.Context, p *policy.Policy) {
 	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
 	defer cancel()
 	r.lookUp(ctx, p.Names())
-	p = p.WithIDs(r.ids)
-	r.now.Store(p)
-	return p.Remarks()
+	r.now.Store(p.WithIDs(r.ids))
 }
 
 // lookUp resolves user and group names to ids. If a lookup fails, the previous id is kept. The

@@ -58,6 +58,25 @@ func TestPolicyFileIsFollowed(t *testing.T) {
 	})
 }
 
+// The lookup of users is repeated for ever, and the search for mistakes is slow in a large policy.
+func TestPolicyIsSearchedForMistakesOnlyAfterAChange(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "policy.yaml")
+	write(t, path, "rules:\n- {who: user:root, may: take}\n- {who: user:0, may: read}\n")
+	var text bytes.Buffer
+	r, err := openRules(Options{PolicyFile: path, Log: slog.New(slog.NewTextHandler(&text, nil))}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.logged = nil // so that a search shows in the log
+	if r.use(t.Context(), nil); text.Len() > 0 {
+		t.Errorf("nothing has changed, but the log says: %s", &text)
+	}
+	r.ids = nil
+	if r.use(t.Context(), nil); !strings.Contains(text.String(), "never decides anything") {
+		t.Errorf("a user's id has changed, and the log says: %q", &text)
+	}
+}
+
 // A name means the user who has it now. If the host's directory is out of order, what it said
 // before counts.
 func TestUsersOfAPolicy(t *testing.T) {
