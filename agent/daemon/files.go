@@ -23,14 +23,17 @@ var ErrInUse = errors.New("the data directory is in use")
 var ErrIncomplete = errors.New("the data directory is incomplete")
 
 // HoldsState reports whether an agent has ever run on the directory. It also returns true if
-// it cannot find out.
-func HoldsState(dir string) bool {
+// permission to check is denied. It fails if a storage error keeps it from finding out.
+func HoldsState(dir string) (_ bool, failure error) {
 	for _, name := range membership.Files() {
-		if _, err := os.Stat(filepath.Join(dir, name)); err == nil || storage.Failed(err) {
-			return true
+		switch _, err := os.Stat(filepath.Join(dir, name)); {
+		case err == nil, errors.Is(err, fs.ErrPermission):
+			return true, nil
+		case storage.Failed(err):
+			failure = err
 		}
 	}
-	return false
+	return false, failure
 }
 
 // memberFile marks the directory of a Raft member. It is saved after the other files, and

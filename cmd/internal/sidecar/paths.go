@@ -3,6 +3,7 @@
 package sidecar
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -67,19 +68,23 @@ func (f *flags) resolveDataDir(s *pflag.FlagSet, file string) error {
 	if err == nil {
 		meant, err = f.absolutePath("data-dir", file, path)
 	}
-	switch old := daemon.HoldsState(before); {
+	old, oldErr := daemon.HoldsState(before)
+	current, currentErr := daemon.HoldsState(meant)
+	switch failure := cmp.Or(currentErr, oldErr); {
 	case err == nil && meant == before:
 		if relative && origin == variable("data-dir") {
 			f.addWarning("%s: %q is relative to the directory that the agent is started in. If it is started in another one, it will be a new agent. Write the whole path, %s", origin, text, meant)
 		}
-	case old && err == nil && daemon.HoldsState(meant):
+	case failure != nil && !old && !current:
+		return fmt.Errorf("%s: data-dir %q: cannot find out where this agent's state is: %w", origin, text, failure)
+	case old && err == nil && current:
 		return fmt.Errorf("%s: data-dir %q can mean two directories, and both hold an agent's state: write the whole path, %s or %s", origin, text, meant, before)
 	case old:
 		f.addWarning("%s: data-dir %q: this agent's state is in %s and stays there. Write this whole path", origin, text, before)
 		meant = before
 	case err != nil:
 		return fmt.Errorf("%s: data-dir %w", origin, err)
-	case relative && !daemon.HoldsState(meant):
+	case relative && !current:
 		return fmt.Errorf("%s: data-dir %q is a relative path, and the agent is started in another directory than the file's: write the whole path, such as data-dir: %s", origin, text, meant)
 	}
 	return flag.Value.Set(meant)

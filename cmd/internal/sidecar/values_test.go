@@ -110,6 +110,16 @@ func state(t *testing.T, dir string) {
 	}
 }
 
+// A failed stat shows neither that a directory has an agent's state, nor that it has none.
+func TestDataDirIsNotGuessedAfterAFailedStat(t *testing.T) {
+	t.Chdir(t.TempDir())
+	// The null byte lets every stat fail, as a failing disk does.
+	code, _, errs := try(nil, "", "config", "show", "--config", written(t, `data-dir: "da\0ta"`))
+	if code == 0 || !strings.Contains(errs, "cannot find out where this agent's state is") || !strings.Contains(errs, "invalid argument") {
+		t.Errorf("got the status %d and %q, want the error of stat", code, errs)
+	}
+}
+
 // In whatever directory an agent is started, it finds its data or does not start. With an
 // empty directory it could found a second cluster.
 func TestDataDirIsFoundFromAnyFolder(t *testing.T) {
