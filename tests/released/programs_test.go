@@ -42,7 +42,9 @@ func TestReleasedProgramsPass(t *testing.T) {
 	}
 	for _, version := range []string{"46062b7", "1f140e07"} {
 		dir := "./testdata/" + version
-		t.Run(version+"/Go", func(t *testing.T) { passes(t, nil, "go", "run", "-buildvcs=false", "-ldflags=-w", dir+"/goprogram/main.go") })
+		t.Run(version+"/Go", func(t *testing.T) {
+			passes(t, nil, "go", "run", "-buildvcs=false", "-ldflags=-w", dir+"/goprogram/main.go")
+		})
 		t.Run(version+"/Python", func(t *testing.T) {
 			python, env := devagent.Python(t, root)
 			passes(t, env, python, filepath.Join(dir, "program.py"))
