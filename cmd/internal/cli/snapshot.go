@@ -375,8 +375,9 @@ func printRestore(w io.Writer, c *backup.Contents, present *raftlockv1.RecoverRe
 	if err == nil && !present.GetLeader() {
 		_, err = fmt.Fprintln(w, mayStillRun)
 	}
-	if err == nil {
-		_, err = fmt.Fprintln(w, "Locks that were taken after the backup are forgotten.\n"+unknownLeases)
+	if wait := time.Duration(present.GetLeaseLeftNanos()); err == nil && wait > 0 {
+		_, err = fmt.Fprintf(w, "Locks that were taken after the backup are forgotten. Without --now, the new cluster waits at least %s for their holders.\n%s\n",
+			roundUp(wait), unknownLeases)
 	}
 	return err
 }

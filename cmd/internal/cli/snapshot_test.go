@@ -177,6 +177,7 @@ func TestSnapshotRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	works := &raftlockv1.RecoverResponse{BelongsTo: "new", Leader: true, LocksHeld: 2, Survivors: []*raftlockv1.Survivor{{Name: "n1", Index: 4, Recommended: true}, {Name: "n2"}}}
+	works.LeaseLeftNanos = uint64(31 * time.Second)
 	lost := &raftlockv1.RecoverResponse{BelongsTo: "new", Survivors: works.Survivors}
 	done := fmt.Sprintf("restore now=false bytes=%d", len(good))
 	for name, c := range map[string]struct {
@@ -189,7 +190,7 @@ func TestSnapshotRestore(t *testing.T) {
 		"nobody says yes": {[]string{file}, works, 64, "backup:           cluster c0ffee, up to log index 7, locks held: 1\npresent cluster:  new, with the agents n1, n2\nwill be lost:     locks held in the present cluster: 2\n", "pass --yes", ""},
 		"done":            {[]string{file, "--yes"}, works, 0, "a new cluster was made: lost-1-5a5a5a5a\nthese hosts follow: n2\n", "waits 30s for the last lease", done},
 		"for a script":    {[]string{file, "--yes", "--json"}, works, 0, `"cluster_id": "lost-1-5a5a5a5a"`, "", done},
-		"longer leases":   {[]string{file}, works, 64, unknownLeases, "", ""},
+		"longer leases":   {[]string{file}, works, 64, "waits at least 31s for their holders.\n" + unknownLeases, "", ""},
 		"a copy is left":  {[]string{file}, lost, 64, "n1 still has a copy of the locks. To keep it, run raftlock admin recover there", "", ""},
 		"refused":         {[]string{file, "--yes"}, &raftlockv1.RecoverResponse{Refusal: "n3 does not answer"}, 75, "", "raftlock: n3 does not answer\n", ""},
 		"hosts may run":   {[]string{file}, lost, 64, "make sure that these hosts are off", "", ""},
