@@ -1,8 +1,10 @@
 package hraft
 
 import (
+	"encoding/binary"
 	"errors"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -24,6 +26,35 @@ func TestFailedReadIsNoDamage(t *testing.T) {
 		if !errors.Is(err, want) {
 			t.Errorf("after %d faults: got %v, want %v", faults, err, want)
 		}
+	}
+}
+
+// An entry is whole although bbolt's record of its length is too large, so the stores must open.
+func TestValueWithTooLargeALengthOpens(t *testing.T) {
+	dir := storesOf(t, 1)
+	path := filepath.Join(dir, "raft.db")
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const kindAt, keyLengthAt, valueLengthAt, leaf = 8, 24, 28, 2 // in a page of bbolt, for its first key
+	order, changed := binary.NativeEndian, 0
+	for page := content; len(page) > 0; page = page[os.Getpagesize():] {
+		if order.Uint16(page[kindAt:]) == leaf && order.Uint32(page[keyLengthAt:]) == 8 { // the key is an index
+			order.PutUint32(page[valueLengthAt:], 1<<27)
+			changed++
+		}
+	}
+	if err := os.WriteFile(path, content, 0o600); err != nil || changed == 0 {
+		t.Fatalf("changed %d pages: %v", changed, err)
+	}
+	s, err := OpenStores(dir, testLog())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	if err := readLog(s.Logs, 0, false); err != nil {
+		t.Error(err)
 	}
 }
 

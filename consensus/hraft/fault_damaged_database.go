@@ -117,11 +117,19 @@ func readBolt(path string, size int64) error {
 					return damaged(errors.New("the database's keys are out of order"))
 				}
 				last = k
-				crc32.ChecksumIEEE(v) // only to read it: a large value has pages of its own
-				return nil
+				return readValue(path, v)
 			})
 		})
 	})
+}
+
+// readValue reads a value, because a large one has pages of its own. It fails only if the disk does. Otherwise a
+// memory fault means that the value's stored length is too large, and the entry at its start may still be whole.
+func readValue(path string, value []byte) error {
+	if catchDamage(path, func() error { crc32.ChecksumIEEE(value); return nil }) != nil {
+		return readAll(path)
+	}
+	return nil
 }
 
 // boltError describes why bbolt could not open a file, if that is not damage. It may be a failed write, of which
