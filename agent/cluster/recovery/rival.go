@@ -36,6 +36,9 @@ func (r *Recovery) WatchRivals(ctx context.Context) error {
 		found := ""
 		if r.cfg.Raft.Term().GetLeading() {
 			found = r.findRival(ctx)
+		} else if r.leaderless() < rivalInterval {
+			// If this agent is elected, it repeats what the last leader has said, until it has looked itself.
+			found, _ = r.rivalHeard.Load().(string)
 		}
 		r.rivalFound.Store(found)
 
@@ -50,7 +53,7 @@ func (r *Recovery) WatchRivals(ctx context.Context) error {
 	}
 }
 
-// RivalFound returns the id of the rival that this agent has found as the leader, or "".
+// RivalFound returns the id of the rival that this agent reports if it leads, or "".
 func (r *Recovery) RivalFound() string {
 	id, _ := r.rivalFound.Load().(string)
 	return id

@@ -117,3 +117,27 @@ func TestRivalIsLoggedOnceAMinute(t *testing.T) {
 		})
 	}
 }
+
+// A failover must not end the notice, and a leader that is elected after an outage must not repeat an old one.
+func TestNextLeaderRepeatsARecentRival(t *testing.T) {
+	d := voterOf(t, "old", oldServer)
+	synctest.Test(t, func(t *testing.T) {
+		const rival = "old-1-aa"
+		r, began := recoveryOn(t, d), time.Now()
+		r.cfg.Clock = func() time.Duration { return time.Since(began) }
+		r.cfg.Reached = func() bool { return time.Since(began) < time.Minute }
+		r.HearRival(rival)
+		ctx, cancel := context.WithCancel(t.Context())
+		var watching sync.WaitGroup
+		watching.Go(func() { _ = r.Watch(ctx) })
+		watching.Go(func() { _ = r.WatchRivals(ctx) })
+		time.Sleep(time.Minute + 3*time.Second)
+		afterFailover := r.RivalFound()
+		time.Sleep(10 * time.Second)
+		if afterOutage := r.RivalFound(); afterFailover != rival || afterOutage != "" {
+			t.Errorf("it would report %q after a failover and %q after an outage, want %q and nothing", afterFailover, afterOutage, rival)
+		}
+		cancel()
+		watching.Wait()
+	})
+}
