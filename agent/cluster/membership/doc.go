@@ -17,7 +17,8 @@
 // always share an agent, and only one is completed. All other rules hold.
 //
 // An order is not saved. It ends with its call, or as soon as this agent or a listed one knows of a
-// cluster. An open list is then abandoned, but a completed one stays completed, also after a crash.
+// cluster. A founder with JoinOnly then abandons its open list, but a completed one stays completed, also
+// after a crash.
 //
 // # Guarantees
 //

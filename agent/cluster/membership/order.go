@@ -74,6 +74,11 @@ func (b *Bootstrap) firstCandidates(v snapshot) []peer {
 	return v.candidates[:min(len(v.candidates), b.cfg.Expect)]
 }
 
+// listsFirstCandidates reports whether an order may use this list. It may be older than the order, or than the view.
+func (b *Bootstrap) listsFirstCandidates(l *list, v snapshot) bool {
+	return !slices.ContainsFunc(b.firstCandidates(v), func(p peer) bool { return l.byName(p.Name) == nil })
+}
+
 func (b *Bootstrap) notFirstVoter(voters []string, v snapshot) error {
 	why, where := "others have lower names", "an agent that may vote"
 	switch {
@@ -158,10 +163,12 @@ func adviceForOrder(r reply) string {
 	switch a := r.answer; {
 	case r.err != nil, a.GetMemberOf() != "":
 		return ""
-	case a.GetPromisedTo() != "":
+	case a.GetPromisedTo() != "" && a.GetFounder() != r.peer.Name:
 		return silentFounderAdvice(a.GetFounder(), a.GetPromisedTo())
 	case !a.GetKnowsOrders():
 		return " (upgrade " + r.peer.Name + ": its version does not know raftlock admin init)"
+	case a.GetPromisedTo() != "":
+		return fmt.Sprintf(" (%[1]s is trying to found a cluster too: if this lasts, run raftlock admin init on %[1]s instead)", r.peer.Name)
 	}
 	return ""
 }

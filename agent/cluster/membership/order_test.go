@@ -244,7 +244,8 @@ func TestInitNamesAVoterThatMustBeUpgraded(t *testing.T) {
 	cfg.Expect = 5
 	today := mustNew(t, cfg).Answer(promiseMessage(listOf("x")))
 	old := &linkpb.FoundingAnswer{Reason: "it founds no cluster, since --join-only is set"}
-	for answer, want := range map[*linkpb.FoundingAnswer]bool{today: false, old: true} {
+	oldFounder := &linkpb.FoundingAnswer{PromisedTo: "y", Founder: "n3"}
+	for answer, want := range map[*linkpb.FoundingAnswer]bool{today: false, old: true, oldFounder: true} {
 		if got := adviceForOrder(reply{peer: peer{Name: "n3"}, answer: answer}); strings.Contains(got, "upgrade n3") != want {
 			t.Errorf("the answer %v gets the advice %q, want an upgrade: %v", answer, got, want)
 		}
@@ -310,4 +311,31 @@ func (w *world) initTwice(name string) (outcome string) {
 	}
 	w.mustBeOne(w.settle(afterHeal))
 	return outcome
+}
+
+// n1 lacks the setting, so it keeps trying to found a cluster, with other agents in place of those that refuse.
+func TestInitBesideAnAgentThatKeepsFounding(t *testing.T) {
+	for late := time.Duration(0); late < time.Minute; late += 5 * time.Second {
+		waitingStory(t, shape{expect: 3, agents: 7}, func(w *world) {
+			w.setJoinOnly(false, "n1")
+			w.beginAndWait()
+			time.Sleep(late)
+			w.mustInit("n1")
+			for i, name := range w.names {
+				w.must((i < 3) == (w.kind(name) != Follow), name+" votes only if init has named it as a first voter")
+			}
+		})
+	}
+}
+
+func TestInitNamesAnAgentThatKeepsFounding(t *testing.T) {
+	waitingStory(t, shape{expect: 3, agents: 7}, func(w *world) {
+		w.setJoinOnly(false, "n1")
+		w.begin()
+		time.Sleep(promiseTimeout / 2) // n1 has made its first list, and keeps it until the call has ended
+		_, err := w.init("n2", promiseTimeout/2)
+		w.wantRefusal(err, ErrNotFounded, "run raftlock admin init on n1")
+		w.must(!strings.Contains(fmt.Sprint(err), "forget-founder"), "a founder that answers is not to be forgotten")
+		w.mustInit("n1")
+	})
 }
