@@ -73,10 +73,13 @@ func TestPassEncodes(t *testing.T) {
 }
 
 func FuzzParsePass(f *testing.F) {
-	f.Add(somePass().Encode())
+	whole := somePass().Encode()
+	f.Add(whole)
+	f.Add(whole[:20] + "\r\n" + whole[20:])
+	unwrap := strings.NewReplacer("\r", "", "\n", "") // base64 may be wrapped over several lines
 	f.Fuzz(func(t *testing.T, text string) {
 		p, err := ParsePass(text)
-		if err == nil && p.Encode() != strings.TrimSpace(text) {
+		if err == nil && p.Encode() != unwrap.Replace(strings.TrimSpace(text)) {
 			t.Errorf("%q became %q", text, p.Encode())
 		}
 	})
