@@ -80,17 +80,18 @@ func (b *Bootstrap) listsFirstCandidates(l *list, v snapshot) bool {
 }
 
 func (b *Bootstrap) notFirstVoter(voters []string, v snapshot) error {
-	why, where := "others have lower names", "an agent that may vote"
+	why, where, otherwise := "others have lower names", "an agent that may vote", ""
 	switch {
 	case b.cfg.Forwarder:
 		why = "its --role is forwarder"
 	case !b.allowed(b.cfg.Name):
 		why = strings.Join(append([]string{"--initial does not name it"}, b.misnamed(v)...), " ")
+		otherwise = ". If those hosts are gone for good, correct --initial on all agents"
 	}
 	if voters = slices.DeleteFunc(voters, func(name string) bool { return name == b.cfg.Name }); len(voters) > 0 {
 		where = strings.Join(voters, " or ")
 	}
-	return fmt.Errorf("%w, because %s: run raftlock admin init on %s", ErrNotFirstVoter, why, where)
+	return fmt.Errorf("%w, because %s: run raftlock admin init on %s%s", ErrNotFirstVoter, why, where, otherwise)
 }
 
 // Init orders this agent to found a cluster, and returns its id. See "Orders" in the package comment. While the

@@ -87,6 +87,7 @@ func TestInitRunsOnAnyFirstVoter(t *testing.T) {
 				if !slices.Contains(first, name) {
 					_, err := w.init(name, time.Minute)
 					w.wantRefusal(err, ErrNotFirstVoter, "on "+strings.Join(first, " or "))
+					w.must(strings.Contains(err.Error(), "correct --initial") == s.initial, "the error advises --initial only if that is set: "+err.Error())
 					w.nobodyFounds(time.Minute)
 					return
 				}
