@@ -27,6 +27,7 @@ const (
 func (r *Recovery) WatchRivals(ctx context.Context) error {
 	var logged time.Time
 	endIsDue := false // the log has named a rival, and has not yet said that it is gone
+	relatives := r.watchRelatives()
 	for {
 		select {
 		case <-ctx.Done():
@@ -35,7 +36,7 @@ func (r *Recovery) WatchRivals(ctx context.Context) error {
 		}
 		found := ""
 		if r.cfg.Raft.Term().GetLeading() {
-			found = r.findRival(ctx)
+			found = r.findRival(ctx, relatives())
 		} else if r.leaderless() < rivalInterval {
 			// If this agent is elected, it repeats what the last leader has said, until it has looked itself.
 			found, _ = r.rivalHeard.Load().(string)
@@ -88,17 +89,37 @@ func (r *Recovery) rivalAdvice() string {
 	}
 }
 
-// findRival returns the id of a related cluster that has a leader, or "". Of several, it returns the one that has been
-// through the most recoveries, so that every cluster but the newest learns that it is an old one.
-func (r *Recovery) findRival(ctx context.Context) (rival string) {
+// watchRelatives returns a function that returns the result of relatives. It goes through the list of agents only if
+// that has changed, so that an idle leader has no work that grows with the cluster.
+func (r *Recovery) watchRelatives() func() []string {
+	changed, places := r.cfg.Gossip.Changed(), r.relatives()
+	return func() []string {
+		select {
+		case <-changed:
+			changed = r.cfg.Gossip.Changed()
+			places = r.relatives()
+		default:
+		}
+		return places
+	}
+}
+
+// relatives returns the addresses of the agents that could lead a related cluster.
+func (r *Recovery) relatives() (places []string) {
 	own := r.cfg.ClusterID()
-	var places []string
 	for _, m := range r.cfg.Gossip.Members() {
 		// A leader is among the agents that run Raft. A voter that waits for an administrator publishes no server id.
 		if related(own, m.ClusterID) && !m.Dead && !m.NoRaft && m.ServerID != "" && len(places) < askedMax {
 			places = append(places, m.Address)
 		}
 	}
+	return places
+}
+
+// findRival asks the agents at these addresses, and returns the id of a related cluster that has a leader, or "". Of several, it
+// returns the one that has been through the most recoveries, so that every cluster but the newest learns that it is an old one.
+func (r *Recovery) findRival(ctx context.Context, places []string) (rival string) {
+	own := r.cfg.ClusterID()
 	var rivals []string
 	for _, a := range r.askAll(ctx, places, survey()) {
 		if a.leads() && related(own, a.ClusterId) { // another agent may have got the address

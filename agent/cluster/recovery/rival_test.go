@@ -63,7 +63,7 @@ func TestRivalsAndTheirSides(t *testing.T) {
 			n.members = append(n.members, voterIn(id, "voter of "+id))
 		}
 		r.cfg.Gossip, r.cfg.Network, r.cfg.ClusterID = n, n, func() string { return c.own }
-		r.HearRival(r.findRival(t.Context()))
+		r.HearRival(r.findRival(t.Context(), r.relatives()))
 		if got := r.RivalProblem(); got != "" {
 			t.Errorf("without a leader, an agent of %s says %q, want nothing", c.own, got)
 		}
@@ -83,7 +83,7 @@ func TestOnlyLivingRaftMembersAreAskedForARival(t *testing.T) {
 	}}
 	r := recoveryOn(t, voterOf(t, "old", oldServer))
 	r.cfg.Gossip, r.cfg.Network = n, n
-	rival := r.findRival(t.Context())
+	rival := r.findRival(t.Context(), r.relatives())
 	if want := []string{"leaderless", "moved"}; rival != "" || !slices.Equal(slices.Sorted(slices.Values(n.asked)), want) {
 		t.Errorf("it asks %q, and finds the rival %q; want %q, and none", n.asked, rival, want)
 	}
