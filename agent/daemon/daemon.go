@@ -331,9 +331,11 @@ func (d *Daemon) registerAdmin(g grpc.ServiceRegistrar) {
 		d.api.RegisterTenantAdmin(g)
 		return
 	}
-	api.RegisterAdminServer(g, &admin.Server{
+	server := &admin.Server{
 		Admin: service.NewAdmin(d.api), Recovery: d.agent.Recovery(), Bootstrap: d.agent.Bootstrap(), Reach: d.agent.Reach, Log: d.log,
-	})
+	}
+	api.RegisterAdminServer(g, server)
+	api.RegisterFoundingServer(g, server)
 }
 
 // unlessActivated returns path, or "" if systemd has already passed a listener (socket activation).

@@ -67,6 +67,7 @@ func TestInit(t *testing.T) {
 	first.typesInit().failsSaying(64, "pass --yes")
 	forwarder.typesInit("--yes").failsSaying(75, "its --role is forwarder", "run raftlock admin init on")
 	forwarder.typesInit("--yes", "--timeout", "soon").failsSaying(64, "soon")
+	first.typesInit("--yes", "--admin-socket", first.socket).failsSaying(75, "is not the admin socket")
 	late.typesInit("--yes").failsSaying(69, late.adminSocket())
 
 	interrupted := first.typesInit("--yes")

@@ -21,10 +21,13 @@ func TestEveryAdminRequestIsLoggedOrARead(t *testing.T) {
 	logged := strings.Fields(`ForceRelease ForceReleaseHolds ForgetFounder SetVoters RemoveServer Drain TransferLeader
 		FinishUpgrade RestoreSnapshot Recover Follow Disown Init`)
 	reads := strings.Fields(`FindHolds May SaveSnapshot ListTenantSidecars`)
-	methods := api.File_api_raftlock_v1_admin_proto.Services().Get(0).Methods()
-	for i := range methods.Len() {
-		if name := string(methods.Get(i).Name()); !slices.Contains(logged, name) && !slices.Contains(reads, name) {
-			t.Errorf("%s: if it changes something, call LogChange with its arguments; then list it here", name)
+	services := api.File_api_raftlock_v1_admin_proto.Services()
+	for s := range services.Len() {
+		methods := services.Get(s).Methods()
+		for i := range methods.Len() {
+			if name := string(methods.Get(i).Name()); !slices.Contains(logged, name) && !slices.Contains(reads, name) {
+				t.Errorf("%s: if it changes something, call LogChange with its arguments; then list it here", name)
+			}
 		}
 	}
 }

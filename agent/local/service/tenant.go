@@ -202,11 +202,16 @@ func (s tenantStream) Close() {
 // tenantMethods are the administrator's requests that concern only the tenant's locks.
 var tenantMethods = []string{"ForceRelease", "FindHolds", "ForceReleaseHolds", "May"}
 
-// RegisterTenantAdmin registers the service for the administrator's socket of a tenant's sidecar. It
+// RegisterTenantAdmin registers the services for the administrator's socket of a tenant's sidecar. It
 // denies all requests but tenantMethods.
 func (s *API) RegisterTenantAdmin(to grpc.ServiceRegistrar) {
 	denied := refused(api.Reason_REASON_DENIED, "a tenant's sidecar cannot administer the cluster; ask its operator, who can do this on a server")
-	service := api.Admin_ServiceDesc
+	to.RegisterService(denying(api.Admin_ServiceDesc, denied), tenantAdmin{NewAdmin(s)})
+	to.RegisterService(denying(api.Founding_ServiceDesc, denied), api.UnimplementedFoundingServer{})
+}
+
+// denying returns a copy of a service, in which all requests but tenantMethods fail with denied.
+func denying(service grpc.ServiceDesc, denied error) *grpc.ServiceDesc {
 	service.Methods, service.Streams = slices.Clone(service.Methods), slices.Clone(service.Streams)
 	for i, m := range service.Methods {
 		if !slices.Contains(tenantMethods, m.MethodName) {
@@ -218,7 +223,7 @@ func (s *API) RegisterTenantAdmin(to grpc.ServiceRegistrar) {
 	for i := range service.Streams {
 		service.Streams[i].Handler = func(any, grpc.ServerStream) error { return denied }
 	}
-	to.RegisterService(&service, tenantAdmin{NewAdmin(s)})
+	return &service
 }
 
 type tenantAdmin struct{ *Admin }

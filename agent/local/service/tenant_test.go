@@ -46,3 +46,17 @@ func TestEveryRequestPassesTheTenantsGate(t *testing.T) {
 	api.RegisterRaftLockServer(call, s.Server())
 	s.RegisterTenantAdmin(call)
 }
+
+func TestTenantsSidecarDeniesInitAndBackups(t *testing.T) {
+	var denied []string
+	NewTenant(refusedTenant{sessions: (&standIn{}).Sessions()}, Config{}).RegisterTenantAdmin(registrar(func(service *grpc.ServiceDesc, server any) {
+		for _, stream := range service.Streams {
+			if isFor(stream.Handler(server, nil), api.Reason_REASON_DENIED) {
+				denied = append(denied, stream.StreamName)
+			}
+		}
+	}))
+	if want := []string{"SaveSnapshot", "RestoreSnapshot", "Init"}; !slices.Equal(denied, want) {
+		t.Errorf("the sidecar denies the streams %q, want %q", denied, want)
+	}
+}

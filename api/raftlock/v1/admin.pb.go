@@ -2687,14 +2687,13 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"credential\x12;\n" +
 	"\x1atoken_expires_unix_seconds\x18\x03 \x01(\x03R\x17tokenExpiresUnixSeconds\x12\"\n" +
 	"\rtoken_in_file\x18\x04 \x01(\tR\vtokenInFile\x12\x12\n" +
-	"\x04pins\x18\x05 \x03(\tR\x04pins2\xd3\n" +
+	"\x04pins\x18\x05 \x03(\tR\x04pins2\x94\n" +
 	"\n" +
 	"\x05Admin\x12S\n" +
 	"\fForceRelease\x12 .raftlock.v1.ForceReleaseRequest\x1a!.raftlock.v1.ForceReleaseResponse\x12J\n" +
 	"\tFindHolds\x12\x1d.raftlock.v1.FindHoldsRequest\x1a\x1e.raftlock.v1.FindHoldsResponse\x12b\n" +
 	"\x11ForceReleaseHolds\x12%.raftlock.v1.ForceReleaseHoldsRequest\x1a&.raftlock.v1.ForceReleaseHoldsResponse\x128\n" +
-	"\x03May\x12\x17.raftlock.v1.MayRequest\x1a\x18.raftlock.v1.MayResponse\x12=\n" +
-	"\x04Init\x12\x18.raftlock.v1.InitRequest\x1a\x19.raftlock.v1.InitResponse0\x01\x12V\n" +
+	"\x03May\x12\x17.raftlock.v1.MayRequest\x1a\x18.raftlock.v1.MayResponse\x12V\n" +
 	"\rForgetFounder\x12!.raftlock.v1.ForgetFounderRequest\x1a\".raftlock.v1.ForgetFounderResponse\x12J\n" +
 	"\tSetVoters\x12\x1d.raftlock.v1.SetVotersRequest\x1a\x1e.raftlock.v1.SetVotersResponse\x12S\n" +
 	"\fRemoveServer\x12 .raftlock.v1.RemoveServerRequest\x1a!.raftlock.v1.RemoveServerResponse\x12>\n" +
@@ -2706,7 +2705,9 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\aRecover\x12\x1b.raftlock.v1.RecoverRequest\x1a\x1c.raftlock.v1.RecoverResponse\x12A\n" +
 	"\x06Follow\x12\x1a.raftlock.v1.FollowRequest\x1a\x1b.raftlock.v1.FollowResponse\x12A\n" +
 	"\x06Disown\x12\x1a.raftlock.v1.DisownRequest\x1a\x1b.raftlock.v1.DisownResponse\x12e\n" +
-	"\x12ListTenantSidecars\x12&.raftlock.v1.ListTenantSidecarsRequest\x1a'.raftlock.v1.ListTenantSidecarsResponseB9Z7github.com/raftlock/raftlock/api/raftlock/v1;raftlockv1b\x06proto3"
+	"\x12ListTenantSidecars\x12&.raftlock.v1.ListTenantSidecarsRequest\x1a'.raftlock.v1.ListTenantSidecarsResponse2I\n" +
+	"\bFounding\x12=\n" +
+	"\x04Init\x12\x18.raftlock.v1.InitRequest\x1a\x19.raftlock.v1.InitResponse0\x01B9Z7github.com/raftlock/raftlock/api/raftlock/v1;raftlockv1b\x06proto3"
 
 var (
 	file_api_raftlock_v1_admin_proto_rawDescOnce sync.Once
@@ -2776,36 +2777,36 @@ var file_api_raftlock_v1_admin_proto_depIdxs = []int32{
 	27, // 9: raftlock.v1.Admin.FindHolds:input_type -> raftlock.v1.FindHoldsRequest
 	29, // 10: raftlock.v1.Admin.ForceReleaseHolds:input_type -> raftlock.v1.ForceReleaseHoldsRequest
 	0,  // 11: raftlock.v1.Admin.May:input_type -> raftlock.v1.MayRequest
-	32, // 12: raftlock.v1.Admin.Init:input_type -> raftlock.v1.InitRequest
-	34, // 13: raftlock.v1.Admin.ForgetFounder:input_type -> raftlock.v1.ForgetFounderRequest
-	9,  // 14: raftlock.v1.Admin.SetVoters:input_type -> raftlock.v1.SetVotersRequest
-	11, // 15: raftlock.v1.Admin.RemoveServer:input_type -> raftlock.v1.RemoveServerRequest
-	13, // 16: raftlock.v1.Admin.Drain:input_type -> raftlock.v1.DrainRequest
-	16, // 17: raftlock.v1.Admin.TransferLeader:input_type -> raftlock.v1.TransferLeaderRequest
-	18, // 18: raftlock.v1.Admin.FinishUpgrade:input_type -> raftlock.v1.FinishUpgradeRequest
-	20, // 19: raftlock.v1.Admin.SaveSnapshot:input_type -> raftlock.v1.SaveSnapshotRequest
-	22, // 20: raftlock.v1.Admin.RestoreSnapshot:input_type -> raftlock.v1.RestoreSnapshotRequest
-	2,  // 21: raftlock.v1.Admin.Recover:input_type -> raftlock.v1.RecoverRequest
-	5,  // 22: raftlock.v1.Admin.Follow:input_type -> raftlock.v1.FollowRequest
-	7,  // 23: raftlock.v1.Admin.Disown:input_type -> raftlock.v1.DisownRequest
-	36, // 24: raftlock.v1.Admin.ListTenantSidecars:input_type -> raftlock.v1.ListTenantSidecarsRequest
+	34, // 12: raftlock.v1.Admin.ForgetFounder:input_type -> raftlock.v1.ForgetFounderRequest
+	9,  // 13: raftlock.v1.Admin.SetVoters:input_type -> raftlock.v1.SetVotersRequest
+	11, // 14: raftlock.v1.Admin.RemoveServer:input_type -> raftlock.v1.RemoveServerRequest
+	13, // 15: raftlock.v1.Admin.Drain:input_type -> raftlock.v1.DrainRequest
+	16, // 16: raftlock.v1.Admin.TransferLeader:input_type -> raftlock.v1.TransferLeaderRequest
+	18, // 17: raftlock.v1.Admin.FinishUpgrade:input_type -> raftlock.v1.FinishUpgradeRequest
+	20, // 18: raftlock.v1.Admin.SaveSnapshot:input_type -> raftlock.v1.SaveSnapshotRequest
+	22, // 19: raftlock.v1.Admin.RestoreSnapshot:input_type -> raftlock.v1.RestoreSnapshotRequest
+	2,  // 20: raftlock.v1.Admin.Recover:input_type -> raftlock.v1.RecoverRequest
+	5,  // 21: raftlock.v1.Admin.Follow:input_type -> raftlock.v1.FollowRequest
+	7,  // 22: raftlock.v1.Admin.Disown:input_type -> raftlock.v1.DisownRequest
+	36, // 23: raftlock.v1.Admin.ListTenantSidecars:input_type -> raftlock.v1.ListTenantSidecarsRequest
+	32, // 24: raftlock.v1.Founding.Init:input_type -> raftlock.v1.InitRequest
 	26, // 25: raftlock.v1.Admin.ForceRelease:output_type -> raftlock.v1.ForceReleaseResponse
 	28, // 26: raftlock.v1.Admin.FindHolds:output_type -> raftlock.v1.FindHoldsResponse
 	30, // 27: raftlock.v1.Admin.ForceReleaseHolds:output_type -> raftlock.v1.ForceReleaseHoldsResponse
 	1,  // 28: raftlock.v1.Admin.May:output_type -> raftlock.v1.MayResponse
-	33, // 29: raftlock.v1.Admin.Init:output_type -> raftlock.v1.InitResponse
-	35, // 30: raftlock.v1.Admin.ForgetFounder:output_type -> raftlock.v1.ForgetFounderResponse
-	10, // 31: raftlock.v1.Admin.SetVoters:output_type -> raftlock.v1.SetVotersResponse
-	12, // 32: raftlock.v1.Admin.RemoveServer:output_type -> raftlock.v1.RemoveServerResponse
-	14, // 33: raftlock.v1.Admin.Drain:output_type -> raftlock.v1.DrainResponse
-	17, // 34: raftlock.v1.Admin.TransferLeader:output_type -> raftlock.v1.TransferLeaderResponse
-	19, // 35: raftlock.v1.Admin.FinishUpgrade:output_type -> raftlock.v1.FinishUpgradeResponse
-	21, // 36: raftlock.v1.Admin.SaveSnapshot:output_type -> raftlock.v1.SaveSnapshotResponse
-	3,  // 37: raftlock.v1.Admin.RestoreSnapshot:output_type -> raftlock.v1.RecoverResponse
-	3,  // 38: raftlock.v1.Admin.Recover:output_type -> raftlock.v1.RecoverResponse
-	6,  // 39: raftlock.v1.Admin.Follow:output_type -> raftlock.v1.FollowResponse
-	8,  // 40: raftlock.v1.Admin.Disown:output_type -> raftlock.v1.DisownResponse
-	37, // 41: raftlock.v1.Admin.ListTenantSidecars:output_type -> raftlock.v1.ListTenantSidecarsResponse
+	35, // 29: raftlock.v1.Admin.ForgetFounder:output_type -> raftlock.v1.ForgetFounderResponse
+	10, // 30: raftlock.v1.Admin.SetVoters:output_type -> raftlock.v1.SetVotersResponse
+	12, // 31: raftlock.v1.Admin.RemoveServer:output_type -> raftlock.v1.RemoveServerResponse
+	14, // 32: raftlock.v1.Admin.Drain:output_type -> raftlock.v1.DrainResponse
+	17, // 33: raftlock.v1.Admin.TransferLeader:output_type -> raftlock.v1.TransferLeaderResponse
+	19, // 34: raftlock.v1.Admin.FinishUpgrade:output_type -> raftlock.v1.FinishUpgradeResponse
+	21, // 35: raftlock.v1.Admin.SaveSnapshot:output_type -> raftlock.v1.SaveSnapshotResponse
+	3,  // 36: raftlock.v1.Admin.RestoreSnapshot:output_type -> raftlock.v1.RecoverResponse
+	3,  // 37: raftlock.v1.Admin.Recover:output_type -> raftlock.v1.RecoverResponse
+	6,  // 38: raftlock.v1.Admin.Follow:output_type -> raftlock.v1.FollowResponse
+	8,  // 39: raftlock.v1.Admin.Disown:output_type -> raftlock.v1.DisownResponse
+	37, // 40: raftlock.v1.Admin.ListTenantSidecars:output_type -> raftlock.v1.ListTenantSidecarsResponse
+	33, // 41: raftlock.v1.Founding.Init:output_type -> raftlock.v1.InitResponse
 	25, // [25:42] is the sub-list for method output_type
 	8,  // [8:25] is the sub-list for method input_type
 	8,  // [8:8] is the sub-list for extension type_name
@@ -2826,7 +2827,7 @@ func file_api_raftlock_v1_admin_proto_init() {
 			NumEnums:      0,
 			NumMessages:   40,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_api_raftlock_v1_admin_proto_goTypes,
 		DependencyIndexes: file_api_raftlock_v1_admin_proto_depIdxs,

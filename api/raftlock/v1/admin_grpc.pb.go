@@ -25,7 +25,6 @@ const (
 	Admin_FindHolds_FullMethodName          = "/raftlock.v1.Admin/FindHolds"
 	Admin_ForceReleaseHolds_FullMethodName  = "/raftlock.v1.Admin/ForceReleaseHolds"
 	Admin_May_FullMethodName                = "/raftlock.v1.Admin/May"
-	Admin_Init_FullMethodName               = "/raftlock.v1.Admin/Init"
 	Admin_ForgetFounder_FullMethodName      = "/raftlock.v1.Admin/ForgetFounder"
 	Admin_SetVoters_FullMethodName          = "/raftlock.v1.Admin/SetVoters"
 	Admin_RemoveServer_FullMethodName       = "/raftlock.v1.Admin/RemoveServer"
@@ -54,12 +53,6 @@ type AdminClient interface {
 	ForceReleaseHolds(ctx context.Context, in *ForceReleaseHoldsRequest, opts ...grpc.CallOption) (*ForceReleaseHoldsResponse, error)
 	// May explains whether the agent's policy allows a user something. Safe to repeat.
 	May(ctx context.Context, in *MayRequest, opts ...grpc.CallOption) (*MayResponse, error)
-	// Init founds a cluster of agents that wait with --join-only. Until the call's deadline, it waits for
-	// the first voters and then for a leader, and sends what it waits for. The call succeeds only if this
-	// agent has founded the cluster, and reaches its leader. After FAILED_PRECONDITION, the message says
-	// whether there is a cluster. After any other error, that is unknown. Danger: beside a cluster that
-	// the first voters cannot reach, it makes a second one. Repeating it is refused.
-	Init(ctx context.Context, in *InitRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[InitResponse], error)
 	// ForgetFounder abandons a bootstrap that waits for a founder that will not return. Danger: if
 	// the founder did bootstrap and returns, there are two clusters. Safe to repeat.
 	ForgetFounder(ctx context.Context, in *ForgetFounderRequest, opts ...grpc.CallOption) (*ForgetFounderResponse, error)
@@ -148,25 +141,6 @@ func (c *adminClient) May(ctx context.Context, in *MayRequest, opts ...grpc.Call
 	return out, nil
 }
 
-func (c *adminClient) Init(ctx context.Context, in *InitRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[InitResponse], error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[0], Admin_Init_FullMethodName, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	x := &grpc.GenericClientStream[InitRequest, InitResponse]{ClientStream: stream}
-	if err := x.ClientStream.SendMsg(in); err != nil {
-		return nil, err
-	}
-	if err := x.ClientStream.CloseSend(); err != nil {
-		return nil, err
-	}
-	return x, nil
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Admin_InitClient = grpc.ServerStreamingClient[InitResponse]
-
 func (c *adminClient) ForgetFounder(ctx context.Context, in *ForgetFounderRequest, opts ...grpc.CallOption) (*ForgetFounderResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ForgetFounderResponse)
@@ -229,7 +203,7 @@ func (c *adminClient) FinishUpgrade(ctx context.Context, in *FinishUpgradeReques
 
 func (c *adminClient) SaveSnapshot(ctx context.Context, in *SaveSnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SaveSnapshotResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[1], Admin_SaveSnapshot_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[0], Admin_SaveSnapshot_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -248,7 +222,7 @@ type Admin_SaveSnapshotClient = grpc.ServerStreamingClient[SaveSnapshotResponse]
 
 func (c *adminClient) RestoreSnapshot(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreSnapshotRequest, RecoverResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[2], Admin_RestoreSnapshot_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[1], Admin_RestoreSnapshot_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -313,12 +287,6 @@ type AdminServer interface {
 	ForceReleaseHolds(context.Context, *ForceReleaseHoldsRequest) (*ForceReleaseHoldsResponse, error)
 	// May explains whether the agent's policy allows a user something. Safe to repeat.
 	May(context.Context, *MayRequest) (*MayResponse, error)
-	// Init founds a cluster of agents that wait with --join-only. Until the call's deadline, it waits for
-	// the first voters and then for a leader, and sends what it waits for. The call succeeds only if this
-	// agent has founded the cluster, and reaches its leader. After FAILED_PRECONDITION, the message says
-	// whether there is a cluster. After any other error, that is unknown. Danger: beside a cluster that
-	// the first voters cannot reach, it makes a second one. Repeating it is refused.
-	Init(*InitRequest, grpc.ServerStreamingServer[InitResponse]) error
 	// ForgetFounder abandons a bootstrap that waits for a founder that will not return. Danger: if
 	// the founder did bootstrap and returns, there are two clusters. Safe to repeat.
 	ForgetFounder(context.Context, *ForgetFounderRequest) (*ForgetFounderResponse, error)
@@ -378,9 +346,6 @@ func (UnimplementedAdminServer) ForceReleaseHolds(context.Context, *ForceRelease
 }
 func (UnimplementedAdminServer) May(context.Context, *MayRequest) (*MayResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method May not implemented")
-}
-func (UnimplementedAdminServer) Init(*InitRequest, grpc.ServerStreamingServer[InitResponse]) error {
-	return status.Error(codes.Unimplemented, "method Init not implemented")
 }
 func (UnimplementedAdminServer) ForgetFounder(context.Context, *ForgetFounderRequest) (*ForgetFounderResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ForgetFounder not implemented")
@@ -510,17 +475,6 @@ func _Admin_May_Handler(srv interface{}, ctx context.Context, dec func(interface
 	}
 	return interceptor(ctx, in, info, handler)
 }
-
-func _Admin_Init_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(InitRequest)
-	if err := stream.RecvMsg(m); err != nil {
-		return err
-	}
-	return srv.(AdminServer).Init(m, &grpc.GenericServerStream[InitRequest, InitResponse]{ServerStream: stream})
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Admin_InitServer = grpc.ServerStreamingServer[InitResponse]
 
 func _Admin_ForgetFounder_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ForgetFounderRequest)
@@ -786,11 +740,6 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 	},
 	Streams: []grpc.StreamDesc{
 		{
-			StreamName:    "Init",
-			Handler:       _Admin_Init_Handler,
-			ServerStreams: true,
-		},
-		{
 			StreamName:    "SaveSnapshot",
 			Handler:       _Admin_SaveSnapshot_Handler,
 			ServerStreams: true,
@@ -799,6 +748,127 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "RestoreSnapshot",
 			Handler:       _Admin_RestoreSnapshot_Handler,
 			ClientStreams: true,
+		},
+	},
+	Metadata: "api/raftlock/v1/admin.proto",
+}
+
+const (
+	Founding_Init_FullMethodName = "/raftlock.v1.Founding/Init"
+)
+
+// FoundingClient is the client API for Founding service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Founding is no part of Admin, because a new method there would break Go programs that implement the
+// generated interface AdminClient.
+type FoundingClient interface {
+	// Init founds a cluster of agents that wait with --join-only. Until the call's deadline, it waits for
+	// the first voters and then for a leader, and sends what it waits for. The call succeeds only if this
+	// agent has founded the cluster, and reaches its leader. After FAILED_PRECONDITION, the message says
+	// whether there is a cluster. After any other error, that is unknown. Danger: beside a cluster that
+	// the first voters cannot reach, it makes a second one. Repeating it is refused.
+	Init(ctx context.Context, in *InitRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[InitResponse], error)
+}
+
+type foundingClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewFoundingClient(cc grpc.ClientConnInterface) FoundingClient {
+	return &foundingClient{cc}
+}
+
+func (c *foundingClient) Init(ctx context.Context, in *InitRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[InitResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Founding_ServiceDesc.Streams[0], Founding_Init_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[InitRequest, InitResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Founding_InitClient = grpc.ServerStreamingClient[InitResponse]
+
+// FoundingServer is the server API for Founding service.
+// All implementations must embed UnimplementedFoundingServer
+// for forward compatibility.
+//
+// Founding is no part of Admin, because a new method there would break Go programs that implement the
+// generated interface AdminClient.
+type FoundingServer interface {
+	// Init founds a cluster of agents that wait with --join-only. Until the call's deadline, it waits for
+	// the first voters and then for a leader, and sends what it waits for. The call succeeds only if this
+	// agent has founded the cluster, and reaches its leader. After FAILED_PRECONDITION, the message says
+	// whether there is a cluster. After any other error, that is unknown. Danger: beside a cluster that
+	// the first voters cannot reach, it makes a second one. Repeating it is refused.
+	Init(*InitRequest, grpc.ServerStreamingServer[InitResponse]) error
+	mustEmbedUnimplementedFoundingServer()
+}
+
+// UnimplementedFoundingServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedFoundingServer struct{}
+
+func (UnimplementedFoundingServer) Init(*InitRequest, grpc.ServerStreamingServer[InitResponse]) error {
+	return status.Error(codes.Unimplemented, "method Init not implemented")
+}
+func (UnimplementedFoundingServer) mustEmbedUnimplementedFoundingServer() {}
+func (UnimplementedFoundingServer) testEmbeddedByValue()                  {}
+
+// UnsafeFoundingServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to FoundingServer will
+// result in compilation errors.
+type UnsafeFoundingServer interface {
+	mustEmbedUnimplementedFoundingServer()
+}
+
+func RegisterFoundingServer(s grpc.ServiceRegistrar, srv FoundingServer) {
+	// If the following call panics, it indicates UnimplementedFoundingServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Founding_ServiceDesc, srv)
+}
+
+func _Founding_Init_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(InitRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(FoundingServer).Init(m, &grpc.GenericServerStream[InitRequest, InitResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Founding_InitServer = grpc.ServerStreamingServer[InitResponse]
+
+// Founding_ServiceDesc is the grpc.ServiceDesc for Founding service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Founding_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "raftlock.v1.Founding",
+	HandlerType: (*FoundingServer)(nil),
+	Methods:     []grpc.MethodDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "Init",
+			Handler:       _Founding_Init_Handler,
+			ServerStreams: true,
 		},
 	},
 	Metadata: "api/raftlock/v1/admin.proto",

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -118,17 +119,29 @@ func endOfInit(cmd *cobra.Command, failure *exitError) string {
 
 // callInit makes one call of Init within --timeout, and passes each response to handle.
 func (a *admin) callInit(cmd *cobra.Command, req *raftlockv1.InitRequest, handle func(*raftlockv1.InitResponse)) error {
-	return a.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) error {
-		stream, err := c.Init(ctx, req)
+	return a.callOn(cmd, func(ctx context.Context, conn *grpc.ClientConn) error {
+		stream, err := raftlockv1.NewFoundingClient(conn).Init(ctx, req)
 		for err == nil {
 			var r *raftlockv1.InitResponse
 			if r, err = stream.Recv(); err == nil {
 				handle(r)
 			}
 		}
-		if errors.Is(err, io.EOF) {
+		switch {
+		case errors.Is(err, io.EOF):
 			return nil
+		case status.Code(err) == codes.Unimplemented:
+			return whyNoInit(ctx, conn)
 		}
 		return err
 	})
+}
+
+// whyNoInit tells an old agent from a socket that is not the admin socket. Both lack the service Founding, but
+// only the former answers a read of the service Admin.
+func whyNoInit(ctx context.Context, conn *grpc.ClientConn) error {
+	if _, err := raftlockv1.NewAdminClient(conn).May(ctx, &raftlockv1.MayRequest{}); status.Code(err) == codes.Unimplemented {
+		return err
+	}
+	return status.Error(codes.Unimplemented, "the agent does not know admin init")
 }
