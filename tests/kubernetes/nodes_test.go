@@ -155,7 +155,7 @@ func TestNodesAfterAnUpgrade(t *testing.T) {
 	s.startWorkers(3, defaultTTL)
 	s.upgrade("--reuse-values") // the new chart with the old image
 	s.must(s.hasVoters(3))
-	s.upgrade("--reuse-values --set image.tag=0.15.0")
+	s.upgrade("--reuse-values --set image.tag=0.16.0")
 	before := s.placement()
 	crowded := before.nodes()[0]
 	s.awaitWarning(crowded)
