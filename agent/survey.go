@@ -257,7 +257,7 @@ func stuckElection(servers []*linkpb.RaftServer) string {
 	if answering <= voters/2 {
 		return ""
 	}
-	return fmt.Sprintf("%d of %d voters answer, but elect no leader: see docs/operate.md#a-majority-elects-no-leader", answering, voters)
+	return fmt.Sprintf("%d of %d voters answer, but elect no leader: see docs/repair.md#if-a-majority-answers-but-elects-no-leader", answering, voters)
 }
 
 // diskObstacle names the agents whose hung disks keep the leader from granting locks. It is empty

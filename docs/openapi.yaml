@@ -487,7 +487,7 @@ components:
             pid: {type: integer, description: "With `people=true`, the id of the process that opened the holder's session, as its agent sees it. Absent if unknown."}
             waits_for: {type: string, description: "With `people=true`, a lock that this holder waits for."}
             waits_for_owner: {type: string, description: The holder of `waits_for`.}
-            permits: {type: integer, description: "How many permits this holder has asked for. Absent for another tenant's holder, and if the leader or this agent runs 0.13.0 or older."}
+            permits: {type: integer, description: "How many permits this holder has asked for. Absent for another tenant's holder."}
             user: {$ref: "#/components/schemas/User"}
     Waiter:
       type: object
@@ -569,7 +569,7 @@ components:
             - `not ready`: the agent reaches no leader; see `reason`. With `detail`, it is a voter or standby on a [detour](network.md#detours), and locks work.
             - `catching up`: this voter has fallen more than 3 s behind the leader, and has yet to apply `behind` entries.
             - `draining`: it refuses new locks.
-            - `starting`: [no other host may stop yet](hosts.md#autoscaling-groups); see `detail`.
+            - `starting`: [no other host may stop yet](autoscaling.md); see `detail`.
           type: string
           enum: [alive, ready, started, not ready, catching up, draining, starting]
         reason: {type: string, description: "A reason from [the list of errors](errors.md)."}

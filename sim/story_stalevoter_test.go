@@ -47,7 +47,7 @@ func TestStoryVoterMissedAPromotion(t *testing.T) {
 // of voters is out of date. A recovery is refused, until the operator stops one of them.
 func TestStoryMajorityElectsNoLeader(t *testing.T) {
 	story(t, func(c *Cluster) {
-		const advice = "docs/operate.md#a-majority-elects-no-leader"
+		const advice = "docs/repair.md#if-a-majority-answers-but-elects-no-leader"
 		stale, promoted := c.missPromotion()
 		time.Sleep(time.Minute)
 		if got := c.statusAt(promoted).Doing; got != "" {

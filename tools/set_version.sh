@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Begins a version: "make set-version VERSION=1.2.3". It starts a section in the changelog, where everything
+# Begins a version: "make set-version VERSION=1.2.3". It replaces the changelog's section, where everything
 # else reads the version, and replaces the old number in the files that have to repeat it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 # In these files, the number stands only for the version of this tree.
 readonly files=(
 	deploy/helm/raftlock/Chart.yaml sdk/java/pom.xml sdk/java/README.md sdk/node/package.json sdk/node/package-lock.json sdk/node/README.md
-	sdk/python/pyproject.toml docs/{kubernetes,kubernetes-sidecar,status,tutorial,upgrade,upgrade-notes}.md
+	sdk/python/pyproject.toml docs/{install-other,kubernetes,kubernetes-sidecar,status,tutorial,upgrade}.md
 	tests/kubernetes/{nodes,page}_test.go
 )
 
@@ -20,7 +20,8 @@ fi
 if grep -qx 'Not released yet.' CHANGELOG.md; then
 	sed -i "0,/^## .*/s//## $new/" CHANGELOG.md # the old version is only renamed
 else
-	sed -i "0,/^## /s//## $new\n\nNot released yet.\n\n## /" CHANGELOG.md
+	sed -i '/^## /,$d' CHANGELOG.md
+	printf '## %s\n\nNot released yet.\n\n### Upgrade from %s\n\n### Roll back to %s\n' "$new" "$old" "$old" >>CHANGELOG.md
 fi
 for file in "${files[@]}"; do
 	case $file in

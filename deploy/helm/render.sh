@@ -17,7 +17,7 @@ render() {
 	sed -e '/^# Source: /d' -e '/^ *$/d' <<<"$text" >"$out/kubernetes/$file"
 }
 
-render voters.yaml 'Five voters. They need the Secret "raftlock": see "Without Helm" in docs/kubernetes.md.' \
+render voters.yaml 'Five voters. They need the Secret "raftlock": see "On Kubernetes without Helm" in docs/install-other.md.' \
 	service budget networkpolicy statefulset
 render daemonset.yaml 'One agent on every node. Apply it to the namespace of voters.yaml.' daemonset
 render sidecar/kustomization.yaml 'Adds a forwarder to workloads labeled raftlock.dev/sidecar=true: see docs/kubernetes-sidecar.md.' kustomize

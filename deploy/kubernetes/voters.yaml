@@ -1,4 +1,4 @@
-# Five voters. They need the Secret "raftlock": see "Without Helm" in docs/kubernetes.md.
+# Five voters. They need the Secret "raftlock": see "On Kubernetes without Helm" in docs/install-other.md.
 # Generated from deploy/helm/raftlock by "make generate". Do not edit.
 ---
 apiVersion: v1

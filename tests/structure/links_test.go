@@ -51,9 +51,13 @@ func anchors(t *testing.T, page string) (all []string) {
 		t.Fatal(err)
 	}
 	for _, m := range heading.FindAllStringSubmatch(string(text), -1) {
-		all = append(all, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
+		all = append(all, anchorOf(m[1]))
 	}
 	return all
+}
+
+func anchorOf(heading string) string {
+	return strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(heading), ""), " ", "-")
 }
 
 // An alert leads to a procedure. If that led back, a reader in trouble would go round in circles.

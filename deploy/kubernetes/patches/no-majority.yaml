@@ -1,5 +1,5 @@
 # A patch for ../voters.yaml that does what the chart's value nodes.noMajority does: no node gets more
-# than two of the five voters. It needs three nodes. See "Without Helm" in docs/kubernetes.md.
+# than two of the five voters. It needs three nodes. See "On Kubernetes without Helm" in docs/install-other.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

@@ -19,7 +19,7 @@ sha256:{{ regexFind "CERTIFICATE-----[^-]+" . | trimPrefix "CERTIFICATE-----" | 
   {{- if has $name $forwarders }}
     {{- fail (printf "tenants.%s: that namespace has the cluster's key, and a tenant's must not: it may be neither the release's nor in sidecar.namespaces" $name) }}
   {{- else if and (has $name $before) (not (hasKey $tenant "prefix")) }}
-    {{- fail (printf "tenants.%s: its running pods add no prefix to a lock's name, so new pods would take other locks: set prefix, as \"Move a namespace to a tenant\" in docs/kubernetes.md says" $name) }}
+    {{- fail (printf "tenants.%s: its running pods add no prefix to a lock's name, so new pods would take other locks: set prefix, as \"Move a namespace to a tenant\" in docs/kubernetes-tenants.md says" $name) }}
   {{- end }}
 {{- end }}
 {{- end }}

@@ -2,7 +2,7 @@
 {{- range $i := untilStep (int .Values.voters) 5 1 }}
   {{- range dig "status" "conditions" list (lookup "v1" "Pod" $.Release.Namespace (printf "raftlock-%d" $i)) }}
     {{- if and (eq .type "Ready") (eq .status "True") }}
-      {{- fail (printf "voters=%v would delete raftlock-%d, which may still vote: drain it first, as \"Scaling\" in docs/kubernetes.md says" $.Values.voters $i) }}
+      {{- fail (printf "voters=%v would delete raftlock-%d, which may still vote: drain it first, as \"Change the number of voters\" in docs/kubernetes-operate.md says" $.Values.voters $i) }}
     {{- end }}
   {{- end }}
 {{- end -}}
