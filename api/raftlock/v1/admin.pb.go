@@ -269,7 +269,7 @@ type RecoverResponse struct {
 	// Before a restore: how many locks are held in the cluster that would be abandoned.
 	LocksHeld uint64 `protobuf:"varint,11,opt,name=locks_held,json=locksHeld,proto3" json:"locks_held,omitempty"`
 	// All tokens of the new cluster are above this number. It is at least the request's above, also
-	// in a dry run. Release 0.2.0 ignores above, and leaves this 0.
+	// in a dry run.
 	TokensAbove   uint64 `protobuf:"varint,12,opt,name=tokens_above,json=tokensAbove,proto3" json:"tokens_above,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -855,7 +855,7 @@ type DrainRequest struct {
 	// when their leases end at the latest.
 	Revoke bool `protobuf:"varint,2,opt,name=revoke,proto3" json:"revoke,omitempty"`
 	// The caller waits for a drain that it has begun: if that was cancelled, do not begin it again.
-	// After a restart of the agent, the drain does begin again. Agents before 0.9.0 ignore this.
+	// After a restart of the agent, the drain does begin again.
 	Poll          bool `protobuf:"varint,3,opt,name=poll,proto3" json:"poll,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1699,7 +1699,7 @@ type ForceReleaseResponse struct {
 	// A holder has no session, so it cannot be notified.
 	Plain bool `protobuf:"varint,5,opt,name=plain,proto3" json:"plain,omitempty"`
 	// About how long the lock stays taken if its holders do not release it. 0: it was taken away at
-	// once, or the agent is older than 0.5.0.
+	// once.
 	LeaseLeftNanos uint64 `protobuf:"varint,6,opt,name=lease_left_nanos,json=leaseLeftNanos,proto3" json:"lease_left_nanos,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -1928,7 +1928,7 @@ type ForceReleaseHoldsRequest struct {
 	Now bool   `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
 	Why string `protobuf:"bytes,3,opt,name=why,proto3" json:"why,omitempty"`
 	// The filters with which the caller has found the holds, and the tenant to whose holds it has
-	// narrowed them. They select nothing here: the agent only logs them, from 0.13.0 on.
+	// narrowed them. They select nothing here: the agent only logs them.
 	Filters       *FindHoldsRequest `protobuf:"bytes,4,opt,name=filters,proto3" json:"filters,omitempty"`
 	Tenant        string            `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2434,8 +2434,7 @@ type TenantSidecar struct {
 	// 0: the token does not expire.
 	TokenExpiresUnixSeconds int64 `protobuf:"varint,3,opt,name=token_expires_unix_seconds,json=tokenExpiresUnixSeconds,proto3" json:"token_expires_unix_seconds,omitempty"`
 	// What the sidecar says of its next login: the beginning of the hash of the token that is now in its
-	// file, and the certificates that it accepts. Both are empty if it or the leader runs 0.4.0, and the
-	// first for a ServiceAccount token.
+	// file, and the certificates that it accepts. The first is empty for a ServiceAccount token.
 	TokenInFile   string   `protobuf:"bytes,4,opt,name=token_in_file,json=tokenInFile,proto3" json:"token_in_file,omitempty"`
 	Pins          []string `protobuf:"bytes,5,rep,name=pins,proto3" json:"pins,omitempty"`
 	unknownFields protoimpl.UnknownFields

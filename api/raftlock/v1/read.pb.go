@@ -224,7 +224,6 @@ type GetRequest struct {
 	// Also list the holders and the waiters, at most 1000 of each.
 	People bool `protobuf:"varint,3,opt,name=people,proto3" json:"people,omitempty"`
 	// Leave out held_by and queue, even with people. The cost then does not depend on the number of holders.
-	// Agents before 0.7.0 ignore it.
 	Brief         bool `protobuf:"varint,4,opt,name=brief,proto3" json:"brief,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -805,13 +804,13 @@ type Holder struct {
 	// LockInfo, and empty if it is not known.
 	User string `protobuf:"bytes,11,opt,name=user,proto3" json:"user,omitempty"`
 	// If held_nanos is 0: how long the lock has been held with this token at least. The time before the
-	// last election is not counted. 0 in stale reads, and under a leader older than 0.5.0.
+	// last election is not counted. 0 in stale reads.
 	HeldAtLeastNanos uint64 `protobuf:"varint,12,opt,name=held_at_least_nanos,json=heldAtLeastNanos,proto3" json:"held_at_least_nanos,omitempty"`
 	// The holder's process id, as its agent sees it. Set only if the request's field people is true. 0: the
 	// lock has no session, the agent does not see the process, or it is not of the tenant that asks.
 	Pid int32 `protobuf:"varint,13,opt,name=pid,proto3" json:"pid,omitempty"`
-	// How many permits this holder has asked for. Set only in LockInfo. 0: the lock has no permits, the holder is
-	// not of the tenant that asks, or the agent that answers the read runs 0.13.0 or older.
+	// How many permits this holder has asked for. Set only in LockInfo. 0: the lock has no permits, or the holder
+	// is not of the tenant that asks.
 	Permits       uint32 `protobuf:"varint,14,opt,name=permits,proto3" json:"permits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1236,7 +1235,7 @@ type StatusResponse struct {
 	Starting string `protobuf:"bytes,25,opt,name=starting,proto3" json:"starting,omitempty"`
 	// What does not work because this host's kernel is old, as human-readable sentences.
 	KernelLimits []string `protobuf:"bytes,26,rep,name=kernel_limits,json=kernelLimits,proto3" json:"kernel_limits,omitempty"`
-	// What the whole cluster has. Absent without a quorum, and with a leader older than 0.4.0.
+	// What the whole cluster has. Absent without a quorum.
 	Totals *Totals `protobuf:"bytes,40,opt,name=totals,proto3" json:"totals,omitempty"`
 	// How much all locks and sessions take in a snapshot, and the size from which the leader refuses new
 	// ones because the voters' disks are too small. Unset: no limit is known.
@@ -1898,7 +1897,7 @@ type Node struct {
 	Alive bool `protobuf:"varint,6,opt,name=alive,proto3" json:"alive,omitempty"`
 	// The host's zone (--zone); empty: unknown.
 	Zone string `protobuf:"bytes,7,opt,name=zone,proto3" json:"zone,omitempty"`
-	// The version of the software; empty: unknown; "older": the agent is too old to report it.
+	// The version of the software; empty: unknown.
 	Version string `protobuf:"bytes,8,opt,name=version,proto3" json:"version,omitempty"`
 	// For a voter or standby: how long a durable write takes, and how long its agent waits for a CPU.
 	DiskDelayNanos uint64 `protobuf:"varint,9,opt,name=disk_delay_nanos,json=diskDelayNanos,proto3" json:"disk_delay_nanos,omitempty"`
@@ -2163,8 +2162,7 @@ type WatchRequest struct {
 	After *Position `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
 	// Go back instead of forward: where new changes would follow, send the earlier ones that the leader
 	// still has, newest first, and end. They include the change that after names. No response has a
-	// position; if one does, the agent is 0.7.0 or older, and has ignored this field. Under such a
-	// leader, the call is refused with UNSUPPORTED.
+	// position.
 	History       bool `protobuf:"varint,4,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

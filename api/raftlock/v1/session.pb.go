@@ -76,8 +76,7 @@ func (Mode) EnumDescriptor() ([]byte, []int) {
 	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{0}
 }
 
-// HoldEnd says why a client has stopped using a hold. It changes only what is recorded, and agents
-// before 0.9.0 ignore it.
+// HoldEnd says why a client has stopped using a hold. It changes only what is recorded.
 type HoldEnd int32
 
 const (
@@ -377,8 +376,7 @@ func (x *Describe) GetNumber() uint64 {
 }
 
 // SetMinimum replaces the minimum time of a hold, or gives it one. The new time counts from when the
-// cluster applies it, also if it is repeated. It is answered with Converted, with UNSUPPORTED until
-// an upgrade to 0.4.0 is finished. Agents of older releases do not answer it.
+// cluster applies it, also if it is repeated. It is answered with Converted.
 type SetMinimum struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The acquire's sequence and the token that the client knows.
@@ -454,7 +452,7 @@ type SessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Acknowledgements: the client has received the answers to all sequence numbers up to ack_mark,
 	// and to those in ack_above. That list is ascending. A long one may be left out of most
-	// requests: the agent then keeps the last one. Agents before 0.7.0 forget it.
+	// requests: the agent then keeps the last one.
 	AckMark  uint64   `protobuf:"varint,1,opt,name=ack_mark,json=ackMark,proto3" json:"ack_mark,omitempty"`
 	AckAbove []uint64 `protobuf:"varint,2,rep,packed,name=ack_above,json=ackAbove,proto3" json:"ack_above,omitempty"`
 	// Types that are valid to be assigned to Request:
@@ -760,8 +758,7 @@ type Terms struct {
 	// MODE_PERMIT: how many permits there are.
 	Permits uint32 `protobuf:"varint,2,opt,name=permits,proto3" json:"permits,omitempty"`
 	// The minimum time: the lock stays taken for this long after the grant, even if its holder
-	// releases it or dies. Not allowed for shared locks. At most 366 days; above 24 hours, it is
-	// refused with UNSUPPORTED until an upgrade to 0.4.0 is finished.
+	// releases it or dies. Not allowed for shared locks. At most 366 days.
 	LeastNanos    uint64 `protobuf:"varint,3,opt,name=least_nanos,json=leastNanos,proto3" json:"least_nanos,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -818,8 +815,7 @@ func (x *Terms) GetLeastNanos() uint64 {
 	return 0
 }
 
-// Take is an Acquire with terms. Agents of older releases do not know it, so they cannot
-// ignore the terms by mistake. It is refused with UNSUPPORTED until all voters know it.
+// Take is an Acquire with terms.
 type Take struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Acquire       *Acquire               `protobuf:"bytes,1,opt,name=acquire,proto3" json:"acquire,omitempty"`
@@ -874,7 +870,7 @@ type Convert struct {
 	Token uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
 	Mode  Mode   `protobuf:"varint,3,opt,name=mode,proto3,enum=raftlock.v1.Mode" json:"mode,omitempty"`
 	// The client gives each Convert and Describe of a session another number, from 1, and keeps it
-	// when it repeats the request. The answer has it too. Clients of older releases send none.
+	// when it repeats the request. The answer has it too.
 	Number        uint64 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1591,9 +1587,7 @@ type Reconcile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Next  uint64                 `protobuf:"varint,1,opt,name=next,proto3" json:"next,omitempty"`
 	Named []*Belief              `protobuf:"bytes,2,rep,name=named,proto3" json:"named,omitempty"`
-	// The list goes on in the next message, which is a Reconcile with the same next. Only
-	// for an agent whose Attached has long_lists: an older one takes the part for the whole
-	// list, and releases the other locks.
+	// The list goes on in the next message, which is a Reconcile with the same next.
 	More          bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1725,7 +1719,7 @@ func (x *Belief) GetEnded() HoldEnd {
 type End struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The sender cleans up after a process that was killed, so the holds are recorded as that
-	// process's exit. Agents before 0.9.0 ignore it.
+	// process's exit.
 	Killed        bool `protobuf:"varint,1,opt,name=killed,proto3" json:"killed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1956,7 +1950,7 @@ type Converted struct {
 	// If reason is not OK: the lock may have been converted all the same.
 	Unknown  bool      `protobuf:"varint,4,opt,name=unknown,proto3" json:"unknown,omitempty"`
 	Standing *Standing `protobuf:"bytes,5,opt,name=standing,proto3" json:"standing,omitempty"`
-	// The request's number. Agents of older releases leave it out.
+	// The request's number. 0 if the request had none, or if the hold has ended meanwhile.
 	Number        uint64 `protobuf:"varint,6,opt,name=number,proto3" json:"number,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2095,7 +2089,7 @@ type Attached struct {
 	// Neither the kernel nor a process_key identifies this process: the end of
 	// the stream ends the session, which nobody can resume.
 	StreamBound bool `protobuf:"varint,7,opt,name=stream_bound,json=streamBound,proto3" json:"stream_bound,omitempty"`
-	// The agent reads lists of several messages; see Reconcile.more.
+	// Always true: the agent reads lists of several messages. See Reconcile.more.
 	LongLists     bool `protobuf:"varint,8,opt,name=long_lists,json=longLists,proto3" json:"long_lists,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
