@@ -87,7 +87,7 @@ func TestRefusedClientIsToldWhy(t *testing.T) {
 	}
 }
 
-// The SDKs of every release repeat a call only after UNAVAILABLE without a reason.
+// The SDKs repeat a call only after UNAVAILABLE without a reason.
 func TestRefusedHolderTriesAgain(t *testing.T) {
 	s := crowded(t)
 	_, renewal := api.NewRaftLockClient(dial(t, s)).Renew(within(t), &api.RenewRequest{})

@@ -187,7 +187,7 @@ type outage struct {
 
 func (o outage) Watch(q *api.WatchRequest, to api.RaftLock_WatchServer) error {
 	if q.History {
-		return local(codes.Unimplemented, api.Reason_REASON_UNSUPPORTED, "an older leader")
+		return local(codes.Unavailable, api.Reason_REASON_NO_QUORUM, "no quorum")
 	}
 	switch o.tries.Add(1) {
 	case 1:

@@ -26,7 +26,7 @@ type pastChange struct {
 }
 
 // pageHistory answers with the last changes up to an event of /events. If there is no history, as
-// under an older leader, the answer is empty, and the page shows only new changes.
+// during an outage, the answer is empty, and the page shows only new changes.
 func (h *Handler) pageHistory(w http.ResponseWriter, r *http.Request) {
 	id := r.URL.Query().Get("up_to")
 	upTo, err := positionOf(id)

@@ -17,8 +17,7 @@ const (
 	// shortMax is how many short requests a gate lets run at once. It is half of the leader's queue, as is the
 	// largest window.
 	shortMax = 2048
-	// queuedLimitMin is the lowest Config.Concurrent at which requests wait. A lower one refuses bursts,
-	// as it has in every release.
+	// queuedLimitMin is the lowest Config.Concurrent at which requests wait. A lower one refuses bursts.
 	queuedLimitMin = 256
 )
 

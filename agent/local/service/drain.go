@@ -299,7 +299,7 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 	case self == nil:
 		return true, turnOfThis
 	case m.Version == 0:
-		out.Outlook = []string{"the leader does not answer, or runs an older release, which cannot replace a voter"}
+		out.Outlook = []string{"the leader does not answer"}
 		return false, turnUnknown
 	case !self.Leaving:
 		out.Outlook = m.Outlook

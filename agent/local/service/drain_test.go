@@ -62,7 +62,7 @@ func TestDrainEndsWhenTheClusterCanDoWithoutTheAgent(t *testing.T) {
 		{"another one is drained after this one", "2", drained(time.Hour), true, "2 of 3 voters are left"},
 		{"it is alone", "1", voters(1), true, "the only agent"},
 		{"no leader", "", voters(3), false, "no leader is reachable"},
-		{"a leader of an older release", "2", &linkpb.MembersAnswer{Servers: voters(3).Servers}, false, "older release"},
+		{"a leader that does not answer", "2", &linkpb.MembersAnswer{Servers: voters(3).Servers}, false, "does not answer"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			withAdmin(t, func(t *testing.T, a *scripted, d *Admin) {
@@ -194,7 +194,7 @@ func TestPollDoesNotUndoACancel(t *testing.T) {
 			{"a cancel", &api.DrainRequest{Cancel: true}, false, false},
 			{"a poll", &api.DrainRequest{Poll: true}, false, true},
 			{"another command's poll", &api.DrainRequest{Poll: true, Revoke: true}, false, true},
-			{"a new drain, or an older program", &api.DrainRequest{}, true, false},
+			{"a new drain", &api.DrainRequest{}, true, false},
 			{"a poll of the new drain", &api.DrainRequest{Poll: true}, true, false},
 		} {
 			r, err := d.Drain(t.Context(), step.request)

@@ -192,7 +192,7 @@ func (s *API) ownToken(ctx context.Context, lock, owner string) (uint64, error) 
 	if i := slices.Index(l.HeldBy, hold); i >= 0 {
 		by = r.Locks[0].HeldBy[i].Identity
 	}
-	// by is empty if the leader's release is too old to report the acquiring user.
+	// by is empty if the cluster has stored no user with the hold.
 	if by != "" && by != s.a.Sessions().IdentityInLog(identity) {
 		return 0, nil
 	}

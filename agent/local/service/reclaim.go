@@ -105,8 +105,8 @@ func nameSession(r *command.Reclaim, l *api.LockInfo) *api.Holder {
 	return nil
 }
 
-// reclaimCommand returns the log command for r. It prefers the older Revoke command where that is
-// enough, because every cluster version supports it.
+// reclaimCommand returns the log command for r. It prefers Revoke where that is enough: Reclaim
+// counts as adding a record, so a tenant far over its memory quota would be refused.
 func reclaimCommand(r *command.Reclaim) *command.Command {
 	if r.How == command.Reclaim_HOW_ASK || r.Reason != "" || len(r.Holder) > 0 || r.Until != 0 {
 		return &command.Command{Kind: &command.Command_Reclaim{Reclaim: r}}

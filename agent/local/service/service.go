@@ -384,8 +384,8 @@ func boundedBy(ctx context.Context, fallback time.Duration) (context.Context, co
 	return context.WithDeadline(ctx, deadline.Add(-min(time.Until(deadline)/10, answerMargin)))
 }
 
-// holderWithUser is apiHolder with the user, whose identity a replica has reported. An older replica
-// may report none, but the owner of a session is its user.
+// holderWithUser is apiHolder with the user, whose identity a replica has reported. The owner of a
+// session is its user.
 func holderWithUser(lock string, h *command.Holder, identity string) *api.Holder {
 	out := apiHolder(lock, h)
 	if out == nil {

@@ -61,9 +61,8 @@ func TestNodesJoinGossipAndRaft(t *testing.T) {
 			t.Errorf("%s: alive is %t", n.Name, n.Alive)
 		}
 	}
-	// A program that is too old to say its version does not tell the leader its server id either.
-	told := &linkpb.MembersAnswer{Others: []*linkpb.RaftServer{{Name: "b"}, {ServerId: "4", Name: "d", Software: "1.2"}}}
-	versions := map[string]string{"b": "older", "d": "1.2"}
+	told := &linkpb.MembersAnswer{Others: []*linkpb.RaftServer{{ServerId: "4", Name: "d", Software: "1.2"}}}
+	versions := map[string]string{"d": "1.2"}
 	for _, n := range nodes(seen, told, "c", "1") {
 		if n.Version != versions[n.Name] {
 			t.Errorf("%s runs %q", n.Name, n.Version)

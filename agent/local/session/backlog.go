@@ -100,8 +100,8 @@ const (
 	unacknowledgedToOvertake = command.AnswersMax * 5 / 8
 	unacknowledgedToFlush    = command.AnswersMax * 7 / 8
 	acknowledgedToOvertake   = command.SinglesMax * 3 / 4
-	// oldSDKAcksMax is how many selective acknowledgements every released SDK can send.
-	oldSDKAcksMax = 1024
+	// sdkAcksMax is how many selective acknowledgements an SDK can send.
+	sdkAcksMax = 4096
 )
 
 // unacknowledged returns for how many requests of s the cluster may have to keep an answer.
@@ -112,7 +112,7 @@ func (s *session) unacknowledged() int64 {
 // mayOvertake reports whether the acquire may overtake older ones.
 func (u unsent) mayOvertake() bool {
 	s := u.s
-	if u.e.mayHaveMinimumTime() && u.e.seq-s.acks.mark > oldSDKAcksMax {
+	if u.e.mayHaveMinimumTime() && u.e.seq-s.acks.mark > sdkAcksMax {
 		return false // a hold that cannot be acknowledged may lose its minimum time (I9)
 	}
 	return s.unacknowledged() < unacknowledgedToOvertake && len(s.acks.above) < acknowledgedToOvertake

@@ -114,19 +114,22 @@ func TestAcquiresPassOnlyWhileTheClusterCanKeepTheirAnswers(t *testing.T) {
 	}
 }
 
-// A released SDK could not acknowledge its grant, so the cluster could take it for unused.
+// An SDK could not acknowledge its grant, so the cluster could take it for unused.
 func TestAnAcquireWithAMinimumTimePassesOnlyNearTheMark(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {
 		a := s.opened(usualTTL)
 		sent, oldest := s.fillWindow(a, 2)
 		var answered []uint64
-		for seq := oldest + 1; seq <= oldest+oldSDKAcksMax; seq++ {
+		for seq := oldest + 1; seq <= oldest+sdkAcksMax; seq++ {
 			a.acquire(seq, "gone")
-			a.cancel(seq)
-			answered = append(answered, seq)
+			if len(answered) < acknowledgedToOvertake-1 { // the others stay in the backlog
+				a.cancel(seq)
+				answered = append(answered, seq)
+				a.heard()
+			}
 		}
 		a.say(&api.SessionRequest{AckMark: 1, AckAbove: answered, Request: &api.SessionRequest_Take{Take: &api.Take{Acquire: &api.Acquire{
-			Seq: oldest + oldSDKAcksMax + 1, Lock: "job", Terms: &api.Terms{LeastNanos: uint64(time.Hour)},
+			Seq: oldest + sdkAcksMax + 1, Lock: "job", Terms: &api.Terms{LeastNanos: uint64(time.Hour)},
 		}}}})
 		s.grant(sent[0])
 		if p := s.proposals(); p[0].Command.Seq != oldest {

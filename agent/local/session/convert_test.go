@@ -171,8 +171,7 @@ func TestRefusedUpgrade(t *testing.T) {
 	})
 }
 
-// Only one change of a hold can be under way, because an application of an older release does not
-// number its changes.
+// Only one change of a hold can be under way, because an application need not number its changes.
 // Another one is refused, and never answered with the outcome of the first.
 func TestOneChangeAtATime(t *testing.T) {
 	holdersSide(t, func(t *testing.T, s *side) {

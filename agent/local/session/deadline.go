@@ -163,7 +163,7 @@ func (l *holderLease) resume(ttl, told, now time.Duration) {
 }
 
 // attachSent notes that an open or resume is sent. Only the first sending counts, because the answer
-// may be to that one, and a leader before 0.4.0 does not renew the lease for a repeat.
+// may be to that one.
 func (l *holderLease) attachSent(seq uint64, now time.Duration) {
 	if l.attachSeq != seq {
 		l.attachSeq, l.attachFirst = seq, now

@@ -14,7 +14,7 @@ import (
 var ErrDrained = errors.New("this host's agent is being drained, and accepts no new locks")
 
 // DrainReason is the reason that the caller gets with ErrDrained, and DrainAdvice says what to do.
-// QUEUE_FULL is reused because SDKs of every release retry on it, whereas an unknown reason would
+// QUEUE_FULL is reused because the SDKs retry on it, whereas an unknown reason would
 // end their session.
 const (
 	DrainReason = api.Reason_REASON_QUEUE_FULL

@@ -50,11 +50,11 @@ func TestEndings(t *testing.T) {
 			pastOutage(s, a)
 			a.giveUp(api.HoldEnd_HOLD_END_MAXIMUM_TIME)
 		}},
-		{"an older client gives up a good lease after an outage", lost + "unknown", func(s *side, a *app) {
+		{"a client that names no cause gives up a good lease after an outage", lost + "unknown", func(s *side, a *app) {
 			pastOutage(s, a)
 			a.giveUp(api.HoldEnd_HOLD_END_UNSPECIFIED)
 		}},
-		{"an older client wakes up", lost + "process_silent", func(s *side, a *app) {
+		{"a client that names no cause wakes up", lost + "process_silent", func(s *side, a *app) {
 			s.live(9, nil, true)
 			a.giveUp(api.HoldEnd_HOLD_END_UNSPECIFIED)
 		}},
@@ -104,33 +104,22 @@ func TestEndings(t *testing.T) {
 	}
 }
 
-// After a restart, the holds x and y are gone from the cluster.
+// After a restart, the holds x and y are gone from the cluster. The client has released x, and still uses y.
 func TestEndingsOfHoldsThatAreGoneAfterARestart(t *testing.T) {
 	release, setTTL := &command.Result{Code: command.Code_CODE_OK}, &command.Result{Code: command.Code_CODE_OK, TtlNanos: 9e9}
-	for _, c := range []struct {
-		name, want string
-		endOfX     api.HoldEnd
-		answers    [2]*command.Result
-	}{
-		{"one is still in use", "x released y lost UNKNOWN released lost unknown", api.HoldEnd_HOLD_END_RELEASED, [2]*command.Result{release, setTTL}},
-		{"an older client has released both", "x released y released released released", 0, [2]*command.Result{release, release}},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			holdersSide(t, func(t *testing.T, s *side) {
-				a := s.opened(9 * time.Second)
-				s.restart(8)
-				records, a := s.recorded(), s.connect(a)
-				a.resume(6, s.now()+5*time.Second)
-				s.attached(a, s.proposal(), 2)
-				a.list(7, &api.Belief{Seq: 2, Token: 7, Lock: "x", Ended: c.endOfX}, &api.Belief{Seq: 3, Token: 8, Lock: "y"}, &api.Belief{Seq: 4}, &api.Belief{Seq: 5})
-				s.applied(s.proposal(), &command.Result{
-					Standings: []*command.Standing{goneStanding(2, 0), goneStanding(3, 0)},
-					Answered:  []*command.Answered{{Seq: 4, Result: c.answers[0]}, {Seq: 5, Result: c.answers[1]}},
-				})
-				if got := records(); got != c.want {
-					t.Errorf("got %q, want %q", got, c.want)
-				}
-			})
+	holdersSide(t, func(t *testing.T, s *side) {
+		a := s.opened(9 * time.Second)
+		s.restart(8)
+		records, a := s.recorded(), s.connect(a)
+		a.resume(6, s.now()+5*time.Second)
+		s.attached(a, s.proposal(), 2)
+		a.list(7, &api.Belief{Seq: 2, Token: 7, Lock: "x", Ended: api.HoldEnd_HOLD_END_RELEASED}, &api.Belief{Seq: 3, Token: 8, Lock: "y"}, &api.Belief{Seq: 4}, &api.Belief{Seq: 5})
+		s.applied(s.proposal(), &command.Result{
+			Standings: []*command.Standing{goneStanding(2, 0), goneStanding(3, 0)},
+			Answered:  []*command.Answered{{Seq: 4, Result: release}, {Seq: 5, Result: setTTL}},
 		})
-	}
+		if got, want := records(), "x released y lost UNKNOWN released lost unknown"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
 }

@@ -94,23 +94,6 @@ func TestLongList(t *testing.T) {
 	})
 }
 
-// At cluster version 1, a reconcile has no pages. The cluster then allows fewer locks, and one
-// command can name them all.
-func TestLongListAtVersion1(t *testing.T) {
-	holdersSide(t, func(t *testing.T, s *side) {
-		const n = command.PageNamedMax + 1
-		a := s.opened(usualTTL)
-		a.list(n+2, heldBeliefs(n)...)
-		for _, p := range s.proposals() {
-			s.applied(p, &command.Result{Code: command.Code_CODE_UNKNOWN_KIND})
-		}
-		s.h.Tick()
-		if r := s.proposal().Command.GetReconcile(); r.GetNext() != n+2 || len(r.GetNamed()) != n {
-			t.Errorf("names %d sequences below %d", len(r.GetNamed()), r.GetNext())
-		}
-	})
-}
-
 // One command can grant all locks that a session waits for. The application gets an update of
 // each, even if it reads none of them at that moment.
 func TestManyGrantsAtOnce(t *testing.T) {

@@ -30,8 +30,7 @@ type window struct {
 	roundTrip time.Duration // to the leader and back, without queueing
 }
 
-// timing says where the time of a committed acquire went. A leader before 0.8.0 reports none of its own, so
-// all of the time seems to be on the link.
+// timing says where the time of a committed acquire went.
 type timing struct {
 	onLink      time.Duration // to the leader and back
 	queued      time.Duration // at the leader, for want of capacity
@@ -72,8 +71,7 @@ func (w *window) estimateRoundTrip(t timing) {
 	rerouted := fewAhead && w.size == windowMin
 	// A slow link's estimate may come from one unusually fast answer, so slower answers may raise it.
 	// That must stop as the window grows: even the first acquires of a large message wait for all of it.
-	excludesCommit := t.replication > 0 // the leader is 0.8.0 or later
-	mayRise := fewAhead && w.roundTrip > delayUsual && w.size < windowSmall && excludesCommit
+	mayRise := fewAhead && w.roundTrip > delayUsual && w.size < windowSmall
 
 	if w.size == 0 || rerouted {
 		w.roundTrip = t.onLink

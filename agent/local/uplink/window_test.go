@@ -33,8 +33,8 @@ func TestWindowFollowsWhatTheLeaderCanDo(t *testing.T) {
 	for _, perSecond := range []int{300, 1000, 10_000} {
 		queue := func(n int) time.Duration { return time.Duration(n) * time.Second / time.Duration(perSecond) }
 		for where, took := range map[string]func(int) timing{
-			"at the leader":                    func(n int) timing { return timing{onLink: lan, queued: queue(n)} },
-			"on the link, or at an old leader": func(n int) timing { return timing{onLink: lan + queue(n)} },
+			"at the leader": func(n int) timing { return timing{onLink: lan, queued: queue(n)} },
+			"on the link":   func(n int) timing { return timing{onLink: lan + queue(n)} },
 		} {
 			if got := queue(rounds(near(), 20, took)); got < delayUsual*9/10 || got > delayUsual*11/10 {
 				t.Errorf("at %d a second, an acquire queues for %v %s", perSecond, got, where)
@@ -81,7 +81,7 @@ func TestSlowDisksAllowALongerQueue(t *testing.T) {
 
 func TestWindowGrowsAgainIfItIsNotTheCause(t *testing.T) {
 	if n := rounds(near(), 30, always(timing{onLink: 800 * time.Millisecond})); n < windowFirst {
-		t.Errorf("with a longer route, or an old leader's slow disks, the window is %d", n)
+		t.Errorf("with a longer route, the window is %d", n)
 	}
 }
 
@@ -121,7 +121,6 @@ func TestWhenAQueueMustNotRaiseTheRoundTrip(t *testing.T) {
 	}{
 		"near leader":   {batches, lan, 5 * ms, lan},
 		"large window":  {batches, 200 * ms, ms, lan},
-		"old leader":    {batches, 200 * ms, 5 * ms, 0},
 		"steady stream": {rounds, 200 * ms, 5 * ms, lan},
 	} {
 		var w window

@@ -41,8 +41,7 @@ type changeLog[C any] struct {
 	// since is the time after which the buffer has every change. It is 0 until Add is called.
 	since     int64
 	more      chan struct{} // closed when something is added
-	successor *changeLog[C] // set by end; if it is nil then, err says why
-	err       error
+	successor *changeLog[C] // set by end
 }
 
 // placed is a change, its position, and its time in Unix nanoseconds. A Hub keeps no times.
@@ -88,20 +87,19 @@ func (l *changeLog[C]) Restart(from Position) {
 	l.wake()
 }
 
-// end closes the buffer. Its readers report missed changes and continue in successor, or get err if
-// successor is nil.
-func (l *changeLog[C]) end(successor *changeLog[C], err error) {
+// end closes the buffer. Its readers report missed changes and continue in successor.
+func (l *changeLog[C]) end(successor *changeLog[C]) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.successor, l.err = successor, err
+	l.successor = successor
 	l.wake()
 }
 
-// next returns the successor and error that end has set. Both are nil while the buffer is open.
-func (l *changeLog[C]) next() (*changeLog[C], error) {
+// next returns the successor that end has set, or nil while the buffer is open.
+func (l *changeLog[C]) next() *changeLog[C] {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.successor, l.err
+	return l.successor
 }
 
 func (l *changeLog[C]) wake() {
@@ -121,7 +119,7 @@ func (l *changeLog[C]) Last() Position {
 func (l *changeLog[C]) After(ctx context.Context, p Position, limit int) (changes []placed[C], next Position, ok bool) {
 	for {
 		l.mu.Lock()
-		if p.Before(l.from) || l.successor != nil || l.err != nil {
+		if p.Before(l.from) || l.successor != nil {
 			defer l.mu.Unlock()
 			return nil, l.last, false
 		}

@@ -57,9 +57,7 @@ func (r *Reader) Next(ctx context.Context) (changes []*linkpb.LockChange, missed
 	if r.hub.open.Err() != nil {
 		return nil, false, ErrClosed
 	}
-	if successor, err := r.log.next(); err != nil {
-		return nil, false, err
-	} else if successor != nil {
+	if successor := r.log.next(); successor != nil {
 		r.log, r.at = successor, successor.Last()
 		return nil, true, nil
 	}
