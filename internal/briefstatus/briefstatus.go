@@ -1,8 +1,7 @@
 // Package briefstatus lets the CLI ask its agent for only that part of a status which says whether the agent
 // serves. Such a status lists no agents, and costs the leader the same in a cluster of any size.
 //
-// The request is gRPC metadata, so it is no part of the public API. Agents up to release 0.11.0 ignore it, and
-// answer in full.
+// The request is gRPC metadata, so it is no part of the public API.
 package briefstatus
 
 import (

@@ -1,6 +1,6 @@
 // Package detourtext words why a voter or standby on a detour is not ready, and recognizes those words.
 //
-// Released clients compute readiness themselves, so the reason travels in the status's field "starting". Whoever
+// Clients compute readiness themselves, so the reason travels in the status's field "starting". Whoever
 // shows that field to a person asks [Is], because such an agent is not starting.
 package detourtext
 

@@ -30,7 +30,7 @@ func Dial(ctx context.Context, d net.Dialer, address string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", address)
 }
 
-// Listen opens a TCP port whose connections have small segments, even if an older agent makes them.
+// Listen opens a TCP port whose connections have small segments, even if the other end does not ask for that.
 func Listen(c net.ListenConfig, address string) (net.Listener, error) {
 	c.Control = limitSegments
 	c.SetMultipathTCP(false) // Go's default for listeners, on which most kernels refuse the limit

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The other end may be an older agent.
+// The other end need not limit its segments.
 func TestOneEndLimitsBothDirections(t *testing.T) {
 	for _, limited := range []string{"listener", "dialer"} {
 		t.Run(limited, func(t *testing.T) {

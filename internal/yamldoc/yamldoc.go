@@ -74,14 +74,19 @@ func Decode(text string) (decoded string, intact bool) {
 	return text, true
 }
 
+// Incomplete returns the error for a text that Decode has found not to be intact.
+func Incomplete(path, decoded string) error {
+	before, _, _ := strings.Cut(decoded, string(utf8.RuneError))
+	line := len(lineEnd.Split(before, -1))
+	return fmt.Errorf("%s:%d: the line has an incomplete UTF-16 character: check that the file is not cut off, and save it as UTF-8", path, line)
+}
+
 // Parse returns the root of the file's only document, or nil if it has none. An empty document, such as
 // the one after a last line "---", counts only if there is no other.
 func (f Format) Parse(path, text string) (root *yaml.Node, err error) {
 	decoded, intact := Decode(text)
 	if !intact {
-		before, _, _ := strings.Cut(decoded, string(utf8.RuneError))
-		line := len(lineEnd.Split(before, -1))
-		return nil, fmt.Errorf("%s:%d: the line has an incomplete UTF-16 character: check that the file is not cut off, and save it as UTF-8", path, line)
+		return nil, Incomplete(path, decoded)
 	}
 	decoder := yaml.NewDecoder(strings.NewReader(decoded))
 	for {

@@ -31,7 +31,7 @@ func (a *Agent) Recover(_ context.Context, r *raftlockv1.RecoverRequest) (*raftl
 	}
 	a.note("recover now=%t empty=%t", r.Now, r.Empty)
 	a.left = &raftlockv1.RecoverResponse{BelongsTo: Child, Leader: true, Refusal: "this cluster works"}
-	return &raftlockv1.RecoverResponse{ClusterId: Child, Followers: []string{"n2"}, LeftBehind: map[string]string{"n3": "it is too old"}}, nil
+	return &raftlockv1.RecoverResponse{ClusterId: Child, Followers: []string{"n2"}, LeftBehind: map[string]string{"n3": "it does not answer"}}, nil
 }
 
 // RestoreSnapshot does what Recover does, and remembers how long the file was.

@@ -108,8 +108,6 @@ func TestHistoryAnswers(t *testing.T) {
 		{"nothing, as JSON", "--json", recital{responses: nothing}, 0, `"holds": []`},
 		{"nothing", "a", recital{responses: nothing}, 0, "Earlier holds are not known."},
 		{"a broken stream", "a", recital{responses: nothing, err: status.Error(codes.Unavailable, "broken")}, 69, "broken"},
-		{"an agent that begins a watch", "a", recital{responses: responses{{Position: &raftlockv1.Position{}}}}, 75, "upgrade and restart it"},
-		{"an agent without watches", "a", recital{err: status.Error(codes.Unimplemented, "")}, 75, "upgrade and restart it"},
 		{"a bad prefix", "caf\xe9", recital{}, 64, "UTF-8"},
 	} {
 		socket := filepath.Join(t.TempDir(), "s")

@@ -24,7 +24,7 @@ func TestRunInEveryWay(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		flags string
-		terms string // "": those of an ordinary lock, which older agents know too
+		terms string // "": those of an ordinary lock
 		out   string
 	}{
 		{"", "", "none"},

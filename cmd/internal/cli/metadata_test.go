@@ -39,7 +39,7 @@ func TestMetadataFlag(t *testing.T) {
 	}
 }
 
-// Releases up to 0.9.0 used pflag's parser. This compares the two on all short texts.
+// Scripts rely on what pflag's parser accepts. This compares ours with it on all short texts.
 func TestMetadataKeepsWhatScriptsRelyOn(t *testing.T) {
 	const alphabet, lengthMax = "a=,\"\r\n", 6
 	var extend func(text string)

@@ -34,7 +34,7 @@ func TestRecover(t *testing.T) {
 				"no answer from 4 of 5 voters: n3, n4, n5, n6\nWhat was decided after index 18231 is forgotten",
 			"nothing was done; this command needs confirmation: pass --yes", "", "recover"},
 		{"it is done", []string{"recover", "--yes"}, whatIsLeft(""), 0,
-			"a new cluster was made: lost-1-5a5a5a5a\nthese hosts follow: n2\nn3 does not follow: it is too old\n" +
+			"a new cluster was made: lost-1-5a5a5a5a\nthese hosts follow: n2\nn3 does not follow: it does not answer\n" +
 				"each data directory keeps the old files in the subdirectory old-lost\n" +
 				"an agent with an empty data directory needs a host of the new cluster in --join; without --join-only, it may otherwise start a second cluster\n" +
 				"this host's agent is back, and the new cluster works\n",
@@ -47,7 +47,6 @@ func TestRecover(t *testing.T) {
 			"raftlock: n2 has a newer copy of the state; run it there\n", "", "recover"},
 		{"the cluster works", []string{"recover", "--yes"}, &raftlockv1.RecoverResponse{Refusal: "this cluster works"}, 75, "", "raftlock: this cluster works\n", "", "recover"},
 		{"the hosts may still run", []string{"recover"}, whatIsLeft(""), 64, "make sure that these hosts are off", "", "", "recover"},
-		{"an agent that ignores --above", []string{"recover", "--yes", "--above", "7"}, whatIsLeft(""), 75, "", "ignores --above", "", "recover"},
 		{"a typing error", []string{"recover", "n1"}, nil, 64, "", "unknown command", "", "recover"},
 		{"follow", []string{"follow"}, whatIsLeft(""), 0, "this host's agent is back", "", "", ""},
 		{"follow what is none", []string{"follow", "other"}, nil, 75, "", "raftlock: cluster other was not made from this host's cluster\n", "", ""},

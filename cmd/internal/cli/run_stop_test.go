@@ -73,35 +73,11 @@ var stopTable = []struct {
 	{"filter", []string{"KILL"}, "none, cut, 137", "none, cut, 137"},
 }
 
-// stopChanges has the cells in which a release differs from today. What users notice is also in docs/upgrade-notes.md.
-var stopChanges = []struct {
-	release, shape string
-	stops          []string
-	singleChild    bool
-	was, reason    string
-}{
-	{"0.6.0", "wrapper waits", ownStops, true, "TERM TERM, saved, 76", signalledAll},
-	{"0.6.0", "make", ownStops, true, "TERM, saved, 76 or TERM TERM, saved, 76", signalledAll},
-	{"0.7.0", "wrapper exits", []string{"TERM"}, true, "TERM TERM, saved, 0", noTimeForLeftovers},
-	{"0.7.0", "filter", []string{"TERM"}, true, "TERM, cut, 0", noTimeForLeftovers},
-	{"0.7.0", "shell", []string{"TERM"}, true, "TERM, saved, 143", noTimeForLeftovers},
-	{"0.7.0", "npm", []string{"TERM"}, true, "TERM, saved, 143", noTimeForLeftovers},
-	{"0.7.0", "direct", []string{"TERM to a suspended waiter"}, false, "TERM, saved, 0", startedAlone},
-	{"0.7.0", "direct", []string{"TERM to a suspended waiter"}, true, "TERM, saved, 0", startedAlone},
-}
-
-const (
-	signalledAll       = "its own stops signalled the whole job, in spite of --single-child"
-	noTimeForLeftovers = "after a forwarded signal, leftovers got SIGTERM as soon as the command had ended"
-	startedAlone       = "the warden started the command without asking the runner for its signals"
-)
-
 // TestStops runs the table with this tree's raftlock, or with that of the release in RAFTLOCK_COMPARE.
 func TestStops(t *testing.T) {
 	needs.Long(t) // and not parallel, because it runs its own cells side by side
 	raftlock := testProgram(t)
-	release, compared := released.Compared(t)
-	if compared {
+	if release, compared := released.Compared(t); compared {
 		root, err := filepath.Abs("../../..")
 		if err != nil {
 			t.Fatal(err)
@@ -111,7 +87,7 @@ func TestStops(t *testing.T) {
 	// Only a cell's start needs the CPU, so the next cell begins when that is over.
 	var cells sync.WaitGroup
 	defer cells.Wait()
-	for cell, want := range expectedStops(t, release.Version) {
+	for cell, want := range expectedStops() {
 		next := make(chan struct{})
 		started := sync.OnceFunc(func() { close(next) })
 		cells.Go(func() {
@@ -127,27 +103,13 @@ func TestStops(t *testing.T) {
 	}
 }
 
-// expectedStops returns the results of a release, or today's for "".
-func expectedStops(t *testing.T, release string) map[stopCell]string {
-	t.Helper()
+// expectedStops returns the result of each cell of the table.
+func expectedStops() map[stopCell]string {
 	results := map[stopCell]string{}
 	for _, row := range stopTable {
 		for _, stop := range row.stops {
 			results[stopCell{shape: row.shape, stop: stop}] = row.plain
 			results[stopCell{shape: row.shape, stop: stop, singleChild: true}] = row.singleChild
-		}
-	}
-	for _, change := range stopChanges {
-		if change.release != release {
-			continue
-		}
-		for _, stop := range change.stops {
-			cell := stopCell{change.shape, stop, change.singleChild}
-			if today, ok := results[cell]; !ok || today == change.was || change.reason == "" {
-				t.Fatalf("%v in %s: a change needs a cell of the table, another result than %q, and a reason", cell, release, today)
-			}
-			t.Logf("%v: %q today, but %q in %s: %s", cell, results[cell], change.was, release, change.reason)
-			results[cell] = change.was
 		}
 	}
 	return results

@@ -194,7 +194,6 @@ func TestSnapshotRestore(t *testing.T) {
 		"a copy is left":  {[]string{file}, lost, 64, "n1 still has a copy of the locks. To keep it, run raftlock admin recover there", "", ""},
 		"refused":         {[]string{file, "--yes"}, &raftlockv1.RecoverResponse{Refusal: "n3 does not answer"}, 75, "", "raftlock: n3 does not answer\n", ""},
 		"hosts may run":   {[]string{file}, lost, 64, "make sure that these hosts are off", "", ""},
-		"an older agent":  {[]string{file, "--yes", "--above", "7"}, works, 75, "", "ignores --above", ""},
 		"damaged":         {[]string{cut, "--yes"}, works, 65, "", "ended early", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Earlier releases start with these settings, so the check must pass.
+// An agent starts with these settings, so the check must pass.
 func TestForeignSyntaxGetsAWarning(t *testing.T) {
 	for warning, lines := range map[string][]string{
 		"variables are not replaced": {

@@ -60,7 +60,7 @@ func startTestAgent(t *testing.T, cmd *exec.Cmd) *testAgent {
 	return a
 }
 
-// grants takes a lock with a minimum time, which needs more than the first cluster version.
+// grants takes a lock with a minimum time.
 func (a *testAgent) grants(name string) *raftlock.Lock {
 	a.t.Helper()
 	ctx, cancel := context.WithTimeout(a.t.Context(), 4*inTime)

@@ -225,13 +225,17 @@ func TestUTF32IsNeverMisread(t *testing.T) {
 		return written(t, string(raw))
 	}
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		for _, text := range []string{"\ufeffname: a\n", "\ufeff# Zürich\nname: a\n", "# ü\nname: a\n# ü\n", "name: grüße\n"} {
+		for _, text := range []string{"name: a\n", "\ufeffname: a\n", "\ufeff# Zürich\nname: a\n", "# ü\nname: a\n# ü\n", "name: grüße\n"} {
 			if code, _, errs := try(nil, saved(order, text), "config", "show"); code == 0 || !strings.Contains(errs, "is not UTF-8") {
 				t.Errorf("%q in %v: %d, %s", text, order, code, errs)
 			}
 		}
 	}
-	if got := values(t, nil, "--config", saved(binary.LittleEndian, "name: a\n"))["name"]; got != "a" {
-		t.Errorf("the form that 0.8.0 reads correctly gives the name %q", got)
+}
+
+func TestSettingsThatEndWithinACharacterAreRefused(t *testing.T) {
+	path := written(t, "\xff\xfe#\x00\n\x00#")
+	if code, _, errs := try(nil, path, "config", "show"); code == 0 || !strings.Contains(errs, ":2: the line has an incomplete UTF-16") {
+		t.Errorf("%d, %s", code, errs)
 	}
 }
