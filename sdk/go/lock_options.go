@@ -46,8 +46,7 @@ func WithPermits(n int) LockOption {
 }
 
 // WithHoldAtLeast keeps the lock taken for at least d after the grant, even if its holder
-// unlocks it or dies before that. d is at most HoldAtLeastMax. More than 24 hours needs cluster
-// version 4; an older cluster refuses it.
+// unlocks it or dies before that. d is at most HoldAtLeastMax.
 //
 // Suppose that cron starts the same job on fifty hosts in the same minute, and the job takes a
 // second. With TryLock and a minimum time of five minutes, one host runs the job, and the others
@@ -60,7 +59,7 @@ func WithHoldAtLeast(d time.Duration) LockOption {
 		return invalidOption(err)
 	}
 	return func(a *raftlockv1.Acquire) {
-		if d != 0 || a.Terms != nil { // 0 needs no Terms, which older agents do not support
+		if d != 0 || a.Terms != nil { // 0 needs no Terms
 			termsOf(a).LeastNanos = uint64(d)
 		}
 	}
@@ -75,8 +74,7 @@ func WithHoldAtLeast(d time.Duration) LockOption {
 // length calls Lock.Extend after each step.
 //
 // The SDK cannot stop your code. So let the work end with Lock.Context, and send the token with
-// every write. d must be positive. It does not include the time that Lock waits. The option works
-// with every cluster version, because the SDK enforces it.
+// every write. d must be positive. It does not include the time that Lock waits.
 func WithHoldAtMost(d time.Duration) LockOption {
 	if d <= 0 {
 		return invalidOption(invalid("WithHoldAtMost: the duration must be positive, got %v", d))

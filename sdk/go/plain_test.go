@@ -306,7 +306,7 @@ func TestPlainKinds(t *testing.T) {
 	}
 }
 
-// A new agent refuses a long minimum time until the cluster's upgrade is finished.
+// An agent refuses newer features until the cluster's upgrade is finished.
 func TestUnsupportedKeepsTheAgentsExplanation(t *testing.T) {
 	_, c := attend(t, refusalOf(t, codes.Unimplemented, "UNSUPPORTED", "no"))
 	_, err := c.Acquire(soon(t), PlainAcquire{Lock: "a", Owner: "me", HoldAtLeast: 48 * time.Hour})

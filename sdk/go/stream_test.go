@@ -169,44 +169,39 @@ func TestResumeTellsAllThatIsBelieved(t *testing.T) {
 	})
 }
 
-// A long list is sent in several messages, but only to an agent that can read them.
+// A long list is sent in several messages.
 func TestResumeWithManyLocks(t *testing.T) {
-	for name, longLists := range map[string]bool{"agent": true, "older agent": false} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				f := newFake(t)
-				s := f.session()
-				s.mu.Lock()
-				s.cfg.listPart = 2
-				s.mu.Unlock()
-				locks := make([]*Lock, 5)
-				for i := range locks {
-					locks[i] = mustLock(t, s, fmt.Sprint(i))
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake(t)
+		s := f.session()
+		s.mu.Lock()
+		s.cfg.listPart = 2
+		s.mu.Unlock()
+		locks := make([]*Lock, 5)
+		for i := range locks {
+			locks[i] = mustLock(t, s, fmt.Sprint(i))
+		}
+		f.breakStream()
+		time.Sleep(time.Second)
+		for _, l := range locks {
+			if !l.Valid() {
+				t.Fatalf("%s is lost", l.Name())
+			}
+		}
+		want := []int{2, 2, 1}
+		f.with(func() {
+			var sizes []int
+			for _, m := range f.log {
+				if r := m.GetReconcile(); r != nil {
+					sizes = append(sizes, len(r.Named))
 				}
-				f.with(func() { f.attach = func(a *raftlockv1.Attached) { a.LongLists = longLists } })
-				f.breakStream()
-				time.Sleep(time.Second)
-				for _, l := range locks {
-					if !l.Valid() {
-						t.Fatalf("%s is lost", l.Name())
-					}
-				}
-				want := map[bool][]int{true: {2, 2, 1}, false: {5}}[longLists]
-				f.with(func() {
-					var sizes []int
-					for _, m := range f.log {
-						if r := m.GetReconcile(); r != nil {
-							sizes = append(sizes, len(r.Named))
-						}
-					}
-					if !slices.Equal(sizes, want) {
-						t.Errorf("lists of %v, want %v", sizes, want)
-					}
-				})
-				_ = s.Close(t.Context())
-			})
+			}
+			if !slices.Equal(sizes, want) {
+				t.Errorf("lists of %v, want %v", sizes, want)
+			}
 		})
-	}
+		_ = s.Close(t.Context())
+	})
 }
 
 // A request that is made after the Reconcile was sent must have a sequence at or above

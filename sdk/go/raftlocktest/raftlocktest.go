@@ -64,7 +64,7 @@ func Start(t testing.TB, flags ...string) *Agent {
 		}
 	})
 	if err := a.inTime(func() error { return a.answers.Decode(a) }); err != nil {
-		t.Fatalf("raftlocktest: the agent did not start; it must be of version 0.4.0 or later: %v", err)
+		t.Fatalf("raftlocktest: the agent did not start: %v", err)
 	}
 	return a
 }

@@ -8,7 +8,7 @@ export class Request {
   /** 0 until the application has the lock (duty 7). */
   token = 0;
   permit = 0;
-  /** What the agent said when the request reached the lock's queue. Agents before 0.9.0 name no holder. */
+  /** What the agent said when the request reached the lock's queue. */
   queued?: { position: number; holder?: string };
   /** The monotonic time at which the wait times out. */
   timeoutAt = Infinity;

@@ -7,17 +7,17 @@ import { test } from 'node:test';
 import { Client } from 'raftlock';
 import { HOUR, until, warningsOf } from './support.js';
 
-test('an unlock says "lost" only after a welcome on its connection that allows it', async (t) => {
+test('an unlock says "lost" only after a welcome on its connection', async (t) => {
   warningsOf(t);
   const socket = `/tmp/raftlock-loss-${process.pid}.sock`;
   const unlocks: string[] = [];
-  // The agent is downgraded before it answers the first unlock.
+  // The connection breaks before the agent answers the first unlock.
   const agent = net.createServer((peer) =>
     createInterface({ input: peer.on('error', () => {}) }).on('line', (line) => {
       const { op, id, lost, cause } = JSON.parse(line);
       const say = (message: object) => peer.write(`${JSON.stringify(message)}\n`);
       if (op === 'hello') {
-        say({ op: 'welcome', protocol: id === 1 ? 3 : 2 });
+        say({ op: 'welcome', protocol: 3 });
         say({ op: 'valid', until: HOUR });
       }
       if (op === 'lock') say({ op: 'held', id, token: id });
@@ -32,7 +32,7 @@ test('an unlock says "lost" only after a welcome on its connection that allows i
   await until(() => unlocks.length === 2);
   (await client.lock('b')).extend(1);
   await until(() => unlocks.length === 3);
-  assert.deepEqual(unlocks, ['true maximum_time', 'undefined undefined', 'undefined undefined']);
+  assert.deepEqual(unlocks, ['true maximum_time', 'undefined undefined', 'true maximum_time']);
 });
 
 test('an agent that is back, and has not answered yet, is not called missing', async (t) => {

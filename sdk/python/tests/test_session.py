@@ -180,21 +180,18 @@ def test_a_session_over_grpc(served):
     assert served.kinds() == ["open", "acquire", "release", "end"]
 
 
-@pytest.mark.parametrize(
-    "ask", [lambda c: c.lock("a", shared=True, timeout=30), lambda c: c.check_token("a", 1)]
-)
-def test_an_older_agent_is_named(served, ask):
-    """It ignores locks of other kinds, and does not know newer calls. Both clients say so at once."""
+def test_an_older_agent_is_named(served):
+    """It does not know newer calls. Both clients say so at once."""
     with (
         raftlock.Client(served.path) as client,
         pytest.raises(raftlock.UnsupportedError, match="older release"),
     ):
-        ask(client)
+        client.check_token("a", 1)
 
     async def main():
         async with raftlock.AsyncClient(served.path) as client:
             with pytest.raises(raftlock.UnsupportedError, match="older release") as err:
-                await ask(client)
+                await client.check_token("a", 1)
             assert err.value.applied == "no"
 
     asyncio.run(main())

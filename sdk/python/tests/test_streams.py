@@ -143,19 +143,17 @@ def test_resume_tells_all_that_is_believed():
         assert asked.valid()
 
 
-@pytest.mark.parametrize(("long_lists", "want"), [(True, [2, 2, 1]), (False, [5])])
-def test_resume_with_many_locks(monkeypatch, long_lists, want):
-    """A long list is sent in several messages, but only to an agent that can read them."""
+def test_resume_with_many_locks(monkeypatch):
+    """A long list is sent in several messages."""
     monkeypatch.setattr("raftlock._core.requests.LIST_PART_MAX", 2)
     with story() as c:
         locks = [c.lock(str(i)) for i in range(5)]
-        c.agent.attach = lambda a: setattr(a, "long_lists", long_lists)
         c.agent.break_stream()
         c.world.run(1)
         assert all(lock.valid() for lock in locks)
         lists = [m.reconcile for m in c.agent.log if m.HasField("reconcile")]
-        assert [len(r.named) for r in lists] == want
-        assert [r.more for r in lists] == [True] * (len(want) - 1) + [False]
+        assert [len(r.named) for r in lists] == [2, 2, 1]
+        assert [r.more for r in lists] == [True, True, False]
 
 
 def test_request_made_while_reconciling():

@@ -101,11 +101,14 @@ def test_many_locks_do_not_multiply_their_waits(spans):
     assert [s.attributes["raftlock.lock"] for s in waits if s.parent == calls[0].context] == names[-10:]
 
 
-def test_the_span_of_a_try_says_why_it_was_not_sent(spans):
+def test_the_span_of_a_try_says_why_it_was_not_sent(spans, monkeypatch):
+    def refuse():
+        raise raftlock.DeniedError("no")
+
     with story() as c:
-        c.core.stream.old_agent = True
-        with pytest.raises(raftlock.UnsupportedError):
-            c.lock_all(["a", "b"], shared=True)
+        monkeypatch.setattr(c.core.requests, "check_open", refuse)
+        with pytest.raises(raftlock.DeniedError):
+            c.lock_all(["a", "b"])
     assert by_name(spans)["raftlock.acquire"].attributes["raftlock.outcome"] == "refused"
 
 

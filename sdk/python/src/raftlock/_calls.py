@@ -136,9 +136,9 @@ class Calls:
         connection breaks, the call raises WaitTimeout, and `applied` is "unknown".
         Other errors are those of renew.
 
-        A release that got no answer may still be applied. With an agent newer than 0.5.0, it does not end a
-        hold that this process acquires or renews afterwards. In every other case, use a new owner name for
-        each acquisition (see docs/plain-locks.md).
+        A release that got no answer may still be applied. It does not end a hold that this process acquires
+        or renews afterwards. In every other case, use a new owner name for each acquisition (see
+        docs/plain-locks.md).
         """
         check_plain(name, owner, None)
         request = plain_pb2.ReleaseRequest(lock=name, owner=owner, token=check_token(token))

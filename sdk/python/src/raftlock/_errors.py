@@ -235,9 +235,6 @@ class UnnamedError(RaftLockError):
     text = "reason unknown to this version"
 
 
-# The UnsupportedError detail for an agent that is too old to recognize the request.
-OLD_AGENT = "this host's agent runs an older release"
-
 BY_REASON = {cls.reason: cls for cls in RaftLockError.__subclasses__() if cls.reason}
 
 

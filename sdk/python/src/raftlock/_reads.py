@@ -180,7 +180,7 @@ class Status:
     # standby on a detour. Locks work meanwhile.
     starting: str = ""
     kernel_limits: tuple[str, ...] = ()  # what does not work because the host's kernel is old
-    totals: Totals | None = None  # None without a quorum, and with a leader older than 0.4.0
+    totals: Totals | None = None  # None without a quorum
     tenant: OwnTenant | None = None  # None unless the agent is a tenant's sidecar that has logged in
     # Risks in the cluster's layout or settings, with their cures, as sentences for display.
     warnings: tuple[str, ...] = field(default=(), compare=False)
@@ -235,7 +235,7 @@ def lock_info(m: read_pb2.LockInfo) -> LockInfo:
         ttl=m.ttl_nanos / SECOND,
         lease_left=left,
         shared=m.mode == pb.MODE_SHARED,
-        holders=max(m.holders, int(m.held)),  # older agents do not send the count
+        holders=m.holders,
         kept=m.kept_nanos / SECOND,
         held_by=tuple(holder(h, m.mode) for h in m.held_by),
         queue=tuple(_waiter(w) for w in m.queue),

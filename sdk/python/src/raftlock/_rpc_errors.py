@@ -13,7 +13,6 @@ from google.protobuf.message import DecodeError
 from google.rpc import error_details_pb2, status_pb2
 
 from raftlock._errors import (
-    OLD_AGENT,
     DeniedError,
     RaftLockError,
     UnnamedError,
@@ -84,5 +83,6 @@ def call_error(err: RpcError, doing: str, path: str, obstacle: str) -> RaftLockE
     if obstacle:
         return WaitTimeout(f"{doing}: no connection to the agent at {path}: {obstacle}")
     if err.status == UNIMPLEMENTED:
-        return UnsupportedError(f"{doing}: {wrong_socket(err) or OLD_AGENT}")
+        why = wrong_socket(err) or "this host's agent runs an older release"
+        return UnsupportedError(f"{doing}: {why}")
     return UnnamedError(f"{doing}: gRPC status {err.status}: {err.text}", applied="unknown")

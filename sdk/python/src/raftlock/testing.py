@@ -138,5 +138,5 @@ class Agent:
                     line = back.readline()
                     self._unread -= 1
         if not line:
-            raise RuntimeError("raftlock-sidecar --test has ended, or is older than 0.4.0: see stderr")
+            raise RuntimeError("raftlock-sidecar --test has ended: see stderr")
         return json.loads(line)

@@ -366,7 +366,7 @@ class ClientTest {
   void errorsNameTheCause() throws Exception {
     String socket = System.getenv("RAFTLOCK_SOCKET") + ".java";
     try (Client lonely = new Client(socket, HOUR);
-        ServerSocketChannel old = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
+        ServerSocketChannel http = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
       LockOptions brief = new LockOptions().timeout(Duration.ofMillis(50));
       String first;
       do { // until the client has tried to connect
@@ -374,9 +374,9 @@ class ClientTest {
       } while (first.contains("the agent has not answered"));
       assertFails("TIMEOUT", "cannot reach the agent at " + socket, () -> lonely.lock("a", brief));
       assertFails("TIMEOUT", "session: not granted", () -> lonely.connect(Duration.ofMillis(1)));
-      old.bind(UnixDomainSocketAddress.of(socket));
-      threads.submit(() -> answerAsOldAgent(old));
-      assertFails("UNSUPPORTED", "0.3.0", () -> lonely.lock("a"));
+      http.bind(UnixDomainSocketAddress.of(socket));
+      threads.submit(() -> answerAsHttpServer(http));
+      assertFails("UNSUPPORTED", "not a RaftLock agent", () -> lonely.lock("a"));
     }
   }
 
@@ -397,7 +397,7 @@ class ClientTest {
   }
 
   // It answers every connection, because the first may still be that of an earlier call.
-  private static Void answerAsOldAgent(ServerSocketChannel server) throws Exception {
+  private static Void answerAsHttpServer(ServerSocketChannel server) throws Exception {
     while (true) {
       try (SocketChannel peer = server.accept()) {
         peer.write(UTF_8.encode("HTTP/1.1 400 Bad Request\r\n"));

@@ -89,11 +89,11 @@ class SessionTest {
     Monitor.run(client.session, () -> pass(250));
   }
 
-  private Json accept(int protocol) throws IOException {
+  private Json accept() throws IOException {
     peer = agent.accept();
     lines = new BufferedReader(Channels.newReader(peer, UTF_8));
     Json hello = expect("hello");
-    say("{'op':'welcome','protocol':" + protocol + "}\n{'op':'valid','until':3600000}");
+    say("{'op':'welcome','protocol':3}\n{'op':'valid','until':3600000}");
     return hello;
   }
 
@@ -110,9 +110,9 @@ class SessionTest {
     return message;
   }
 
-  private Lock hold(int protocol, LockOptions options) throws Exception {
+  private Lock hold(LockOptions options) throws Exception {
     Future<Lock> call = threads.submit(() -> client.lock("a", options));
-    accept(protocol);
+    accept();
     say("{'op':'held','id':" + expect("lock").number("id") + ",'token':7}");
     return call.get();
   }
@@ -135,7 +135,7 @@ class SessionTest {
 
   @Test
   void suspendLosesTheLockAndSaysWhy() throws Exception {
-    Lock lock = hold(2, new LockOptions());
+    Lock lock = hold(new LockOptions());
     pass(HOUR.toMillis() - Clock.LAG_MS - 1);
     assertTrue(lock.isValid());
     pass(1);
@@ -144,29 +144,33 @@ class SessionTest {
   }
 
   @Test
-  void unlockTellsOfLossOnlyAfterWelcomeThatAllowsIt() throws Exception {
+  void unlockTellsOfLossOnlyAfterWelcome() throws Exception {
     LockOptions brief = new LockOptions().holdAtMost(Duration.ofSeconds(1));
-    hold(3, brief);
+    hold(brief);
     pass(2000);
     assertEquals("maximum_time", expect("unlock").text("cause", ""));
     peer.close();
     awaitPause();
-    accept(2); // the agent was downgraded
+    accept();
     assertEquals("", expect("unlock").text("cause", ""));
     Future<Lock> call = threads.submit(() -> client.lock("b", brief));
     say("{'op':'held','id':" + expect("lock").number("id") + ",'token':8}");
     call.get();
     pass(2000);
-    assertEquals("", expect("unlock").text("cause", ""));
+    assertEquals("maximum_time", expect("unlock").text("cause", ""));
   }
 
   @Test
   void refusedExtensionOfShedLockIsLogged() throws Exception {
     var task = new LockConfiguration(Instant.now(), "a", HOUR, Duration.ZERO);
     var call = threads.submit(() -> new RaftLockProvider(client).lock(task).orElseThrow());
-    accept(1);
+    accept();
     say("{'op':'held','id':" + expect("lock").number("id") + ",'token':7}");
-    assertThrows(RaftLockException.class, () -> call.get().extend(HOUR, HOUR));
+    final var extending =
+        threads.submit(
+            () -> assertThrows(RaftLockException.class, () -> call.get().extend(HOUR, HOUR)));
+    say("{'op':'changed','id':" + expect("change").number("id") + ",'reason':'DENIED'}");
+    extending.get();
     assertEquals(1, log.count("the minimum time stays as it was"));
     say("{'op':'bye','reason':'OK'}"); // the provider has a session of its own
     log.await(": lost: ");
@@ -185,7 +189,7 @@ class SessionTest {
               client.lock("a").close();
               return null;
             });
-    accept(2);
+    accept();
     Json lock = expect("lock");
     say("{'op':'held','id':2,'token':7}");
     for (Json message : List.of(lock, expect("unlock"))) {
@@ -197,7 +201,7 @@ class SessionTest {
   @Test
   void grantAfterTheDeadlineIsRefusedEvenIfRenewalFollows() throws Exception {
     threads.submit(() -> client.lock("a"));
-    accept(2);
+    accept();
     expect("lock");
     pass(HOUR.toMillis());
     say("{'op':'held','id':2,'token':7}\n{'op':'valid','until':7200000}");
@@ -208,7 +212,7 @@ class SessionTest {
 
   @Test
   void idleSessionEndsAndTheNextCallOpensAnother() throws Exception {
-    final Future<?> closing = threads.submit(hold(2, new LockOptions())::close);
+    final Future<?> closing = threads.submit(hold(new LockOptions())::close);
     expect("unlock");
     pass(2 * Session.IDLE_MS); // it is not idle before the release is confirmed
     say("{'op':'gone','id':2,'reason':'RELEASED'}");
@@ -217,42 +221,42 @@ class SessionTest {
     expect("close");
     threads.submit(() -> client.lock("b"));
     say("{'op':'bye','reason':'OK'}");
-    assertEquals(1, accept(2).number("id"));
+    assertEquals(1, accept().number("id"));
     assertEquals("b", expect("lock").text("name", ""));
   }
 
   @Test
   void closeCancelsWaitsFirstAndResumesIfItHasTo() throws Exception {
     threads.submit(() -> client.lock("a", new LockOptions().holdAtLeast(HOUR)));
-    accept(2);
+    accept();
     expect("lock");
     peer.close();
     while (!client.session.trouble.startsWith("cannot reach")) {
       LockSupport.parkNanos(1_000_000);
     }
     client.session.close();
-    assertEquals(1, accept(2).objects("locks").size());
+    assertEquals(1, accept().objects("locks").size());
     assertEquals(0, expect("unlock").number("token"));
     expect("close");
   }
 
   @Test
   void closeWarnsOnceAndGoesOnUntilTheAgentConfirmsIt() throws Exception {
-    hold(2, new LockOptions().holdAtMost(HOUR));
+    hold(new LockOptions().holdAtMost(HOUR));
     stopAgent();
     client.close();
     log.await("close() is not confirmed yet");
     assertTimeout(Duration.ofMillis(Session.PATIENCE_MS), client::close);
     assertEquals(0, log.count("close() is not confirmed yet"));
     restartAgent();
-    accept(2);
+    accept();
     expect("close");
     while (!client.session.trouble.isEmpty()) {
       Thread.sleep(1);
     }
     stopAgent(); // before it has answered
     restartAgent();
-    assertEquals(7, accept(2).objects("locks").get(0).number("token"));
+    assertEquals(7, accept().objects("locks").get(0).number("token"));
     expect("close");
     Thread talking = client.session.close();
     say("{'op':'bye','reason':'OK'}");
@@ -262,7 +266,7 @@ class SessionTest {
   @Test
   void closeWithoutLocksDoesNotWaitForTheAgentAndGivesUpWithTheLease() throws Exception {
     threads.submit(() -> client.lock("a"));
-    accept(2);
+    accept();
     expect("lock");
     stopAgent();
     assertTimeout(Duration.ofMillis(Session.PATIENCE_MS), client::close);
@@ -274,7 +278,7 @@ class SessionTest {
 
   @Test
   void closeWaitsForTheRestOfAnInterruptedRelease() throws Exception {
-    final Lock lock = hold(2, new LockOptions());
+    final Lock lock = hold(new LockOptions());
     stopAgent();
     Thread.currentThread().interrupt();
     lock.close();
@@ -289,7 +293,7 @@ class SessionTest {
 
   @Test
   void lockOfClosedClientDoesNotWaitAgain() throws Exception {
-    final Lock lock = hold(2, new LockOptions());
+    final Lock lock = hold(new LockOptions());
     stopAgent();
     Thread.currentThread().interrupt();
     lock.close();
@@ -301,7 +305,7 @@ class SessionTest {
 
   @Test
   void agentThatIsBackIsNotCalledMissing() throws Exception {
-    final Lock lock = hold(2, new LockOptions());
+    final Lock lock = hold(new LockOptions());
     stopAgent();
     restartAgent();
     peer = agent.accept();
@@ -311,41 +315,23 @@ class SessionTest {
 
   @Test
   void extensionOutlastsTheOldLimitAndIsRepeatedAfterBreak() throws Exception {
-    Lock lock = hold(2, new LockOptions().holdAtMost(Duration.ofSeconds(1)));
+    Lock lock = hold(new LockOptions().holdAtMost(Duration.ofSeconds(1)));
     final Future<?> call = threads.submit(() -> lock.extend(HOUR, Duration.ofMinutes(1)));
     assertEquals(60_000, expect("change").number("hold_at_least_ms"));
     pass(2000);
     peer.close();
     awaitPause();
-    accept(2);
+    accept();
     assertEquals(7, expect("change").number("token"));
     say("{'op':'changed','id':2,'reason':'OK'}");
     call.get();
     assertEquals(7, lock.token());
   }
 
-  @Test
-  void oldAgentIsNotAskedForWhatItLacks() throws Exception {
-    Duration minute = Duration.ofMinutes(1);
-    Lock lock = hold(0, new LockOptions().holdAtMost(minute).holdAtLeast(minute));
-    pass(30_000);
-    lock.extend(minute, Duration.ofSeconds(31)); // as KeepAliveLockProvider does
-    RaftLockException e = assertThrows(RaftLockException.class, () -> lock.extend(HOUR, HOUR));
-    assertEquals("UNSUPPORTED", e.reason());
-    assertTrue(e.getMessage().contains("0.4.0"), e.getMessage());
-    LockOptions weekly = new LockOptions().holdAtLeast(Duration.ofDays(7));
-    e = assertThrows(RaftLockException.class, () -> client.lock("b", weekly));
-    assertTrue(e.getMessage().contains("0.4.0"), e.getMessage());
-    pass(59_999);
-    assertTrue(lock.isValid());
-    pass(1);
-    expect("unlock");
-  }
-
   // The agent may take the hang-up for the death of the process, and release its locks (duty 9).
   @Test
   void errorLosesHoldsBeforeTheHangUpAndKeepsTasksProtected() throws Exception {
-    final Lock task = hold(2, new LockOptions().holdAtMost(Duration.ofMinutes(10)));
+    final Lock task = hold(new LockOptions().holdAtMost(Duration.ofMinutes(10)));
     Future<Lock> call = threads.submit(() -> client.lock("b"));
     say("{'op':'held','id':" + expect("lock").number("id") + ",'token':8}");
     final Lock plain = call.get();
@@ -354,7 +340,7 @@ class SessionTest {
     lines.lines().forEach(untilTheHangUp -> {});
     assertTrue(task.lost().isDone() && plain.lost().get().contains("Java heap space"));
     awaitPause();
-    assertEquals(2, accept(2).objects("locks").size());
+    assertEquals(2, accept().objects("locks").size());
     assertEquals(8, expect("unlock").number("token"));
     threads.submit(() -> client.lock("c"));
     expect("lock");
