@@ -124,7 +124,7 @@ test: build ## check: the first tier: the packages' own tests, a dozen simulated
 	@$(TEST) first
 
 .PHONY: test-all
-test-all: build ## check: both tiers: also all simulated stories, real clusters, the manual, old releases, all clients
+test-all: build ## check: both tiers: also all simulated stories, real clusters, the manual, the previous release, all clients
 	@$(TEST) first second
 
 .PHONY: test-soon test-rest

@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 # These are older than this check, and do not pass it. Remove a file from the list when it does.
 readonly exempt=(
 	.ci/as-user deploy/release/{lifecycle,preremove}.sh deploy/release/npm/raftlock
-	tests/docker/{golang,host}.sh tests/kubernetes/cluster.sh tests/released/testdata/{1f140e07,46062b7}/script.sh
+	tests/docker/{golang,host}.sh tests/kubernetes/cluster.sh
 	tools/{host,runtimes,steps,test}.sh
 	tests/contract/testdata/waiter.mjs uds/httpapi/page/locks.js
 )

@@ -40,12 +40,6 @@ func TestPatchHasTheRuleOfTheChart(t *testing.T) {
 	has(t, nodeRules(patch), text(t, nodeRules(render(t, "--set=nodes.noMajority=true")[voters])))
 }
 
-// An older image would refuse a flag, so the node's name has to be in a variable.
 func TestVotersKnowTheirNode(t *testing.T) {
-	for _, chart := range []string{
-		"raftlock", withDefaultsOf(t, "testdata/raftlock-0.3.0.tgz"), withDefaultsOf(t, "testdata/raftlock-0.5.0.tgz"),
-	} {
-		has(t, renderChart(t, chart)[voters].Spec,
-			`{"name":"RAFTLOCK_MACHINE","valueFrom":{"fieldRef":{"fieldPath":"spec.nodeName"}}}`, "!DoNotSchedule")
-	}
+	has(t, render(t)[voters].Spec, `{"name":"RAFTLOCK_MACHINE","valueFrom":{"fieldRef":{"fieldPath":"spec.nodeName"}}}`, "!DoNotSchedule")
 }

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/raftlock/raftlock/tests/released"
 )
 
 const (
@@ -71,12 +73,14 @@ func TestUpgradeThatEnablesTheChartMakesAKey(t *testing.T) {
 	}
 }
 
-// withDefaultsOf returns today's chart with the defaults of a released one, which is what
+var previousChart = released.Previous().ChartFile("../..")
+
+// withPreviousDefaults returns today's chart with the defaults of the previous release's, which is what
 // "helm upgrade --reuse-values" renders.
-func withDefaultsOf(t *testing.T, released string) string {
+func withPreviousDefaults(t *testing.T) string {
 	t.Helper()
 	reused := t.TempDir()
-	defaults, err := run(t, "helm", "show", "values", released)
+	defaults, err := run(t, "helm", "show", "values", previousChart)
 	if err == nil {
 		err = os.CopyFS(reused, os.DirFS("raftlock"))
 	}
@@ -90,10 +94,9 @@ func withDefaultsOf(t *testing.T, released string) string {
 }
 
 func TestReleasedValuesChangeNoRole(t *testing.T) {
-	const released = "testdata/raftlock-0.3.0.tgz"
-	reused := withDefaultsOf(t, released)
+	reused := withPreviousDefaults(t)
 	flags := []string{api, everything, "--set=existingSecret=mine"}
-	before, after := renderChart(t, released, flags...), render(t, flags...)
+	before, after := renderChart(t, previousChart, flags...), render(t, flags...)
 	if !reflect.DeepEqual(renderChart(t, reused, flags...), after) {
 		t.Error("the old defaults give other objects than today's")
 	}
@@ -101,11 +104,9 @@ func TestReleasedValuesChangeNoRole(t *testing.T) {
 		t.Fatalf("the objects were %v, and are %v", old, now)
 	}
 	setting := regexp.MustCompile(`RAFTLOCK_\w+"\)?, ?"value": ?(dyn\()?"[^"]*"`)
-	// The admission policy has other expressions for two settings. TestLabelKeepsPodsValid evaluates them.
-	literals := strings.NewReplacer(`':' + string(variables.metricsPort)`, `":7952"`, `RAFTLOCK_SOCKET", value: `, `RAFTLOCK_SOCKET"), "value": dyn(`)
 	for name := range before {
 		settings := func(all map[string]object) []string {
-			return slices.Sorted(slices.Values(setting.FindAllString(literals.Replace(text(t, all[name].Spec)), -1)))
+			return slices.Sorted(slices.Values(setting.FindAllString(text(t, all[name].Spec), -1)))
 		}
 		old, now := settings(before), settings(after)
 		switch name {
@@ -123,16 +124,13 @@ func TestReleasedValuesChangeNoRole(t *testing.T) {
 	has(t, after[forwarders].Spec, `"values":["default","shop"]`)
 }
 
-// An upgrade with --reuse-values from an older chart has no default for the value.
 func TestOmitExtraBudget(t *testing.T) {
 	const extra = "PodDisruptionBudget/raftlock-extra"
-	for _, chart := range []string{"raftlock", withDefaultsOf(t, "testdata/raftlock-0.3.0.tgz"), withDefaultsOf(t, "testdata/raftlock-0.5.0.tgz")} {
-		want := renderChart(t, chart, "--set=existingSecret=mine")
-		has(t, want[extra].Spec, `"maxUnavailable":0`)
-		delete(want, extra)
-		if got := renderChart(t, chart, "--set=existingSecret=mine,omitExtraBudget=true"); !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: want only %s left out, and got %v", chart, extra, slices.Sorted(maps.Keys(got)))
-		}
+	want := render(t, "--set=existingSecret=mine")
+	has(t, want[extra].Spec, `"maxUnavailable":0`)
+	delete(want, extra)
+	if got := render(t, "--set=existingSecret=mine,omitExtraBudget=true"); !reflect.DeepEqual(got, want) {
+		t.Errorf("want only %s left out, and got %v", extra, slices.Sorted(maps.Keys(got)))
 	}
 }
 

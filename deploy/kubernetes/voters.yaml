@@ -143,7 +143,7 @@ spec:
             - {name: CREDENTIALS_DIRECTORY, value: /run/credentials/raftlock}
             - name: RAFTLOCK_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            # With this, status and an alert name a node that has the majority. Older images ignore it.
+            # With this, status and an alert name a node that has the majority.
             - name: RAFTLOCK_MACHINE
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
             # Kubernetes 1.35 and later copy this label from the node. Before, it is empty.

@@ -31,7 +31,7 @@ func TestSDKsPassInABusyApplication(t *testing.T) {
 	}
 }
 
-// The drivers of 0.4.0 and 0.5.0 answer yes to each "knows", and others have copied them.
+// A driver may answer yes to each "knows".
 func TestDriversThatClaimEveryCommandSkipTheBusyApplication(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()

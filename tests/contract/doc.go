@@ -82,9 +82,9 @@
 // with the agent's log, audit log and metrics, and with the history. Most rows need RAFTLOCK_ENDINGS=all, and -v
 // prints the cells.
 //
-// # Comparing with a release
+// # Comparing with the previous release
 //
-//	RAFTLOCK_COMPARE=0.7.0 go test -count=1 -run 'Test(Go|Python|Run)Waits' ./tests/contract
+//	RAFTLOCK_COMPARE=1 go test -count=1 -run 'Test(Go|Python|Run)Waits' ./tests/contract
 //
 // runs the waits with that release's programs and its Go and Python clients. An outcome that differs from today's
 // fails, unless the client's table has it with a reason. With -v, the test lists those differences too.

@@ -58,12 +58,6 @@ func TestGoWaits(t *testing.T) {
 	outcomes := table{
 		{scenarios: outages, calls: ownSession, outcome: "session ended", why: "the caller's own session is not replaced"},
 		{scenarios: lateGrant, calls: ownSession, outcome: "lost or session ended", why: "the caller's own session is not replaced"},
-		{releases: upToV080, scenarios: []string{"timeouts"}, calls: direct, outcome: "unknown", why: "Error.Queued came with 0.9.0"},
-		{
-			releases: v060, scenarios: lateGrant, outcome: "lost or ok",
-			calls: []string{"Lock", "RLock", "permit", "LockAgain", "LockAll", "Campaign", "Named", "Lock-in-lock", "Lock-in-other", "LockAll-in-lock", "Campaign-in-lock"},
-			why:   "since 0.7.0, a call whose grant has expired queues again, as it did if its session had ended",
-		},
 	}
 	checkWaits(t, p, outcomes, calls{
 		waits:     []string{"Lock", "RLock", "permit", "LockAgain", "LockAll", "Campaign", "Run", "Named"},

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"reflect"
 	"strings"
 	"sync"
 	"time"
@@ -52,12 +51,8 @@ func goWaiter(ttl time.Duration) {
 	}
 }
 
-// goTimeoutKind uses reflection, because older releases lack the field.
 func goTimeoutKind(e *raftlock.Error) string {
-	switch queued := reflect.ValueOf(*e).FieldByName("Queued"); {
-	case !queued.IsValid():
-		return "unknown"
-	case queued.Bool():
+	if e.Queued {
 		return "queued"
 	}
 	return "unanswered"

@@ -92,7 +92,7 @@ func checkWaits(t *testing.T, p program, outcomes table, groups ...calls) {
 func runAll(t *testing.T, p program, tests map[string]func(*testing.T)) {
 	if r, ok := released.Compared(t); ok {
 		if p.release != r {
-			t.Fatalf("RAFTLOCK_COMPARE is %s, but only TestGoWaits, TestPythonWaits and TestRunWaits can run a release: choose them with -run", r.Version)
+			t.Fatalf("RAFTLOCK_COMPARE is set, but only TestGoWaits, TestPythonWaits and TestRunWaits can run %s: choose them with -run", r.Version)
 		}
 		bin = r.Programs(t, root) // no scenario runs before t.Parallel has returned
 	}

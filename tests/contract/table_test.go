@@ -9,12 +9,12 @@ import (
 )
 
 // A table has the outcomes of one client's waits, by scenario and call. It lists only the cells that do not
-// have their scenario's usual outcome, and those in which a release differs from today.
+// have their scenario's usual outcome, and those in which the previous release differs from today.
 type table []cells
 
 // cells gives these calls one outcome in these scenarios.
 type cells struct {
-	releases         []string // empty for today
+	release          string // the previous release's version, or empty for today
 	scenarios, calls []string
 	outcome          string // "A or B" if a race decides
 	why              string
@@ -33,12 +33,6 @@ var retries = []string{"retry-cut-off", "retry-agent-down", "retry-afterwards"}
 // jobEnds are the scenarios in which a scheduled job ends during an outage.
 var jobEnds = []string{"job-ends-cut-off", "job-ends-agent-down"}
 
-var (
-	v060     = []string{"0.6.0"}
-	upToV080 = []string{"0.6.0", "0.7.0", "0.8.0"}
-	upToV090 = []string{"0.6.0", "0.7.0", "0.8.0", "0.9.0"}
-)
-
 // outcomes returns what a cell allows in a release, or today for "".
 func (tb table) outcomes(release, scenario, call, usual string) []string {
 	outcome := usual
@@ -46,11 +40,11 @@ func (tb table) outcomes(release, scenario, call, usual string) []string {
 		if !slices.Contains(c.scenarios, scenario) || !slices.Contains(c.calls, call) {
 			continue
 		}
-		if slices.Contains(c.releases, release) {
+		if c.release != "" && c.release == release {
 			outcome = c.outcome
 			break
 		}
-		if len(c.releases) == 0 {
+		if c.release == "" {
 			outcome = c.outcome
 		}
 	}
@@ -67,10 +61,8 @@ func (tb table) validate(t *testing.T, groups []calls) {
 		if c.why == "" {
 			t.Errorf("the table gives no reason for %q in %q", c.calls, c.scenarios)
 		}
-		for _, version := range c.releases {
-			if _, err := released.Find(version); err != nil {
-				t.Error(err)
-			}
+		if c.release != "" && c.release != released.Previous().Version {
+			t.Errorf("the table has results of %s for %q: delete them, because only %s is compared", c.release, c.calls, released.Previous().Version)
 		}
 		for _, name := range c.scenarios {
 			if waitScenarios[name] == nil {

@@ -62,11 +62,11 @@ func (t *waitTrial) expectTimeouts(want string) {
 	}
 }
 
-// expectHolderNamed checks today's messages. Python's asyncio client is exempt: on a busy host it names nobody.
+// expectHolderNamed checks the messages. Python's asyncio client is exempt: on a busy host it names nobody.
 func (t *waitTrial) expectHolderNamed() {
 	t.Helper()
 	for _, lock := range t.held {
-		if t.program.release.Version != "" || strings.HasPrefix(lock.Name(), "async-") {
+		if strings.HasPrefix(lock.Name(), "async-") {
 			continue
 		}
 		token, err := lock.Token()

@@ -145,13 +145,12 @@ func TestNodesInUnevenZones(t *testing.T) {
 	s.noLockWasLost()
 }
 
-// A release of 0.5.0 has two of three voters on one node, with local volumes, and keeps its old values.
+// An install of the previous release has two of three voters on one node, with local volumes, and keeps its old values.
 func TestNodesAfterAnUpgrade(t *testing.T) {
 	s := newSiteOnNodes(t, "test-crowded", 3)
-	s.sh(`kubectl cordon node3
-		helm install raftlock deploy/helm/testdata/raftlock-0.5.0.tgz -n $NS --create-namespace --wait \
-			--set voters=3,image.tag=0.5.0,storage.className=local
-		kubectl uncordon node3`)
+	s.sh("kubectl cordon node3")
+	s.installPrevious("--set voters=3,storage.className=local")
+	s.sh("kubectl uncordon node3")
 	s.startWorkers(3, defaultTTL)
 	s.upgrade("--reuse-values") // the new chart with the old image
 	s.must(s.hasVoters(3))

@@ -56,8 +56,7 @@ image shell raftlock-shop:1.0 bin/raftlock $here/testdata/shop/*
 image agent raftlock:latest bin
 image agent "raftlock:$(awk '/^## / { print $2; exit }' CHANGELOG.md)" bin
 if [[ $form == all ]]; then
-	for version in 0.2.0 0.3.0 0.5.0; do # the tests upgrade from these
-		image agent raftlock:$version "$("$go" run ./tests/released/cmd/build $version)"
-	done
+	previous=$(awk 'END { print $1 }' tests/released/releases.txt) # the tests upgrade from it
+	image agent "raftlock:$previous" "$("$go" run ./tests/released/cmd/build)"
 fi
 "${enter[@]}" env -C $here "$work/tests" -test.v -test.parallel=3 -test.timeout=80m "${flags[@]}"

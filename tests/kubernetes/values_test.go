@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/raftlock/raftlock/tests/released"
 )
 
 const valuesFile = "raftlock-values.yaml"
@@ -17,6 +19,15 @@ const valuesFile = "raftlock-values.yaml"
 func (s *site) writeValues(pairs ...string) {
 	s.Helper()
 	s.write(valuesFile, s.steps("kubernetes.md", "Write a values file", pairs...)[0])
+}
+
+// installPrevious installs the chart and the image of the previous release, without a values file.
+func (s *site) installPrevious(flags string) {
+	s.Helper()
+	r := released.Previous()
+	chart, err := filepath.Abs(r.ChartFile("../.."))
+	s.must(err)
+	s.sh("helm install raftlock '" + chart + "' -n $NS --create-namespace --wait --set image.tag=" + r.Version + " " + flags)
 }
 
 // saveValues writes the file for a release that was installed without one, as upgrade.md says.

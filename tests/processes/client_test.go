@@ -272,12 +272,18 @@ func (a *agent) customer(l load) *customer {
 	l.Socket = a.socket
 	if l.Kind == toolClient {
 		l.Tool = program(toolProgram)
+		if a.c.oldPython != "" {
+			l.Tool = filepath.Join(a.c.oldPrograms, toolProgram)
+		}
 	}
 	text, err := json.Marshal(l)
 	must(t, err)
 	s := spawn{path: self(t), args: []string{string(text)}, part: partClient, log: os.Stderr}
 	if l.Kind == pythonClient {
 		s.path, s.args = pythonProgram(t), []string{"-B", filepath.Join("testdata", "client.py"), string(text)}
+		if a.c.oldPython != "" {
+			s.env = []string{"PYTHONPATH=" + a.c.oldPython}
+		}
 	}
 	theirs, in, err := os.Pipe()
 	must(t, err)

@@ -33,6 +33,9 @@ const (
 type cluster struct {
 	// oldPrograms is the directory with the programs of the release that old agents run.
 	oldPrograms string
+	// oldPython is the source of that release's Python client. If it is set, customers use that client and
+	// that release's "raftlock run".
+	oldPython string
 
 	t      testing.TB // the current test; the shared cluster is used by several, one after another
 	dir    string
@@ -60,7 +63,7 @@ type agent struct {
 	// old means that the agent runs the program of its cluster's release. With alternates, each
 	// start changes old.
 	old, alternates bool
-	// news are flags that the old release may not know.
+	// news are flags that the previous release may not know.
 	news []string
 }
 

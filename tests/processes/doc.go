@@ -34,7 +34,7 @@
 // HTTP, raftlock run) compete for locks, and write down their requests and the answers.
 // Package tests/processes/fire checks these histories. The table of faults is in nemesis_test.go. An
 // ordinary run lasts 45 s. "make fire FIRE=8h" runs for a night, in rounds of two
-// minutes, each with its own history. In half of the runs, agents of an older release take
+// minutes, each with its own history. In half of the runs, agents of the previous release take
 // part, as during an upgrade. In half of them, voters are replaced after some seconds.
 //
 // These faults are not among them: single packets that are lost or doubled, hosts that

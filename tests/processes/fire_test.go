@@ -42,8 +42,7 @@ func TestUnderFire(t *testing.T) {
 	}
 	if seed%2 == 1 {
 		needs.Long(t)
-		releases := released.InUse()
-		old := releases[seed/4%uint64(len(releases))]
+		old := released.Previous()
 		f.oldPrograms = old.Programs(t, root)
 		fmt.Println("agents of", old.Version, "and of this tree run together: each start of an agent changes its program")
 	}

@@ -230,17 +230,15 @@ func clock() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// build builds the programs that we ship, and downloads what the releases need. Only the outer process can
+// build builds the programs that we ship, and downloads what the previous release needs. Only the outer process can
 // do this, because a module proxy cannot be reached from inside the network namespaces.
 func build(dir string) error {
 	bin := filepath.Join(dir, "bin")
 	if err := errors.Join(os.Mkdir(bin, 0o700), devagent.Programs(root, bin)); err != nil || testing.Short() {
 		return err
 	}
-	for _, r := range released.InUse() {
-		if err := r.Download(root); err != nil {
-			return fmt.Errorf("download the modules of %s: %w", r.Version, err)
-		}
+	if err := released.Previous().Download(root); err != nil {
+		return fmt.Errorf("download the modules of %s: %w", released.Previous().Version, err)
 	}
 	return nil
 }

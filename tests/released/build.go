@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -16,7 +15,7 @@ import (
 	"github.com/raftlock/raftlock/tests/devagent"
 )
 
-// Programs is Build for a test.
+// Programs is Build for a test. Only the previous release has a source to build.
 func (r Release) Programs(t testing.TB, root string) (bin string) {
 	t.Helper()
 	bin, err := r.Build(root)
@@ -26,11 +25,11 @@ func (r Release) Programs(t testing.TB, root string) (bin string) {
 	return bin
 }
 
-// Source is Unpack for a test. It returns a temporary directory.
+// Source unpacks the release's source into a temporary directory.
 func (r Release) Source(t testing.TB, root string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	if err := r.Unpack(root, dir); err != nil {
+	if err := untar(r.SourceFile(root), dir); err != nil {
 		t.Fatalf("unpack release %s: %v", r.Version, err)
 	}
 	return dir
@@ -51,8 +50,12 @@ func (r Release) Build(root string) (bin string, err error) {
 // Download fetches the release's Go modules, so that Build needs no network.
 func (r Release) Download(root string) error {
 	_, err := r.unlessBuilt(root, func(source, _ string) error {
-		_, err := goCommand(source, "list", "-deps", "./cmd/sidecar", "./cmd/raftlock")
-		return err
+		list := exec.Command("go", "list", "-deps", "./cmd/sidecar", "./cmd/raftlock")
+		list.Dir = source
+		if _, err := list.Output(); err != nil {
+			return said(list.String(), err)
+		}
+		return nil
 	})
 	return err
 }
@@ -75,45 +78,10 @@ func (r Release) unlessBuilt(root string, do func(source, bin string) error) (bi
 	// The directory of the source is always the same, because Go's build cache finds
 	// compiled packages by their directory.
 	source := filepath.Join(dir, "source")
-	if err := r.Unpack(root, source); err != nil {
+	if err := untar(r.SourceFile(root), source); err != nil {
 		return "", err
 	}
 	return bin, do(source, bin)
-}
-
-// libraries are the modules of which a release is built with today's versions. Up to 0.6.0, the
-// releases name hashicorp/raft v1.8.0, which is not approved for our builds. The others have to match it.
-var libraries = []string{
-	"github.com/hashicorp/raft", "github.com/hashicorp/serf", "github.com/hashicorp/memberlist",
-	"github.com/hashicorp/go-metrics", "github.com/armon/go-metrics",
-}
-
-// Unpack unpacks the release's source into dir, and gives it today's versions of libraries.
-func (r Release) Unpack(root, dir string) error {
-	if err := untar(r.SourceFile(root), dir); err != nil {
-		return err
-	}
-	flags, err := goCommand(root, append([]string{"list", "-m", "-f", "-require={{.Path}}@{{.Version}}"}, libraries...)...)
-	if err != nil {
-		return err
-	}
-	const standIn = "github.com/hashicorp/go-metrics/compat" // 0.1.0 has its own, and go-metrics now has it too
-	if _, err := goCommand(dir, append([]string{"mod", "edit", "-droprequire=" + standIn, "-dropreplace=" + standIn}, strings.Fields(flags)...)...); err != nil {
-		return err
-	}
-	todays, err := os.ReadFile(filepath.Join(root, "go.sum"))
-	theirs, readErr := os.ReadFile(filepath.Join(dir, "go.sum"))
-	return errors.Join(err, readErr, os.WriteFile(filepath.Join(dir, "go.sum"), append(theirs, todays...), 0o600))
-}
-
-func goCommand(dir string, args ...string) (string, error) {
-	cmd := exec.Command("go", args...)
-	cmd.Dir = dir
-	out, err := cmd.Output()
-	if err != nil {
-		return "", said(cmd.String(), err)
-	}
-	return string(out), nil
 }
 
 // untar unpacks a .tar.gz file into a directory.

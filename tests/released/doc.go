@@ -1,21 +1,23 @@
-// Package released knows the released versions, and tests that what they offered and stored still works.
+// Package released knows the released versions. It tests that the data of each still opens, and that the
+// public names of the previous one are still there.
 //
-// releases.txt lists them. For each, testdata has, under the release's commit:
+// releases.txt lists the releases. For each, testdata/COMMIT has data that it stored: directories (*.tar.gz) and
+// backups (*.snap). A JSON file of the same name lists the locks. The files run-job* hold the same locks as the
+// others, but "raftlock run" took the lock nightly. Data without such a list has a test of its own: disks-*
+// has those for full disks in tests/processes.
 //
-//   - COMMIT.txt: its API, as a listing. The Node.js client has none: a program in TypeScript uses all that it exports.
-//   - COMMIT/source.tar.gz: its source without tests, because a clone may lack old commits. Tests build it with
-//     today's versions of raft, serf, memberlist and go-metrics (see Release.Unpack). From 0.6.0 on, it has the Python client.
-//   - COMMIT/*.tar.gz and backup.snap: data that it stored. A JSON file of the same name lists the locks.
-//   - Programs that were written for it. The tests run them unchanged against today's agent.
+// The previous release also has:
 //
-// "make record-release" writes all of these but the programs. The files run-job* hold the same locks as the
-// others, but "raftlock run" took the lock nightly.
+//   - names.txt: its public names, with their types and defaults.
+//   - node: programs in TypeScript that use all that its Node.js client exports, for which there is no listing.
+//   - source.tar.gz: its source without tests, because a clone may lack the commit. Other packages run its
+//     programs and clients.
+//   - chart.tgz: its Helm chart.
+//
+// "make record-release" adds a release, and leaves only the data of the one before it. The programs in node
+// are written by hand, and move to the new release.
 //
 // The go.mod in testdata keeps all this out of the module that "go get" downloads.
-//
-// Other packages run a release's agents and CLI. Compiling one takes a minute, so only the previous release
-// is in use, unless RAFTLOCK_RELEASES is "all". "make release-check" sets that, and runs the tests whose
-// names contain OldRelease.
 //
 // The package starts no goroutine.
 package released

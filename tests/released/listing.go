@@ -155,12 +155,9 @@ func commands(root string) ([]offer, error) {
 func variables(root string) ([]offer, error) {
 	name := regexp.MustCompile(`\bRAFTLOCK_[A-Z_]*[A-Z]\b`)
 	var all []offer
-	for _, dir := range []string{"cmd/internal", "internal", "sdk"} { // up to 0.3.0, the commands were in internal/
+	for _, dir := range []string{"cmd/internal", "internal", "sdk"} {
 		err := filepath.WalkDir(filepath.Join(root, dir), func(path string, entry os.DirEntry, err error) error {
 			isTest := strings.HasSuffix(path, "_test.go") || strings.Contains(path, "/tests/")
-			if os.IsNotExist(err) { // in an older release
-				return nil
-			}
 			if err != nil || isTest || !strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, ".py") {
 				return err
 			}

@@ -1,7 +1,6 @@
 package released
 
 import (
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -22,16 +21,9 @@ func TestReleasedCommandsGetNoFields(t *testing.T) {
 	}
 	inLog := make(map[string]bool)
 	logged((&command.Entry{}).ProtoReflect().Descriptor(), inLog)
-	for _, r := range All() {
-		text, err := os.ReadFile(r.ListingFile(root))
-		if err != nil {
-			t.Fatal(err)
-		}
-		released := parse(string(text))
-		for _, o := range added(released, now) {
-			if inLog[o.thing] && !isKind(o) {
-				t.Errorf("%s is new in %s since %s: make a new kind of command", o.part, o.thing, r.Version)
-			}
+	for _, o := range added(previousOffers(t), now) {
+		if inLog[o.thing] && !isKind(o) {
+			t.Errorf("%s is new in %s since %s: make a new kind of command", o.part, o.thing, Previous().Version)
 		}
 	}
 }

@@ -26,7 +26,7 @@ func downloaded(t *testing.T) []string {
 	})
 }
 
-// Each release records about 1.5 MB.
+// The previous release's source alone has about 1.5 MB.
 func TestRecordedReleasesAreNotDownloaded(t *testing.T) {
 	const recorded = "tests/released/testdata"
 	for _, file := range downloaded(t) {

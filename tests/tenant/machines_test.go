@@ -7,28 +7,26 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/tests/needs"
-	"github.com/raftlock/raftlock/tests/released"
 )
 
-// Two of three voters are upgraded, and say that they share a machine. Its name is as long
+// Two of three voters say that they share a machine. Its name is as long
 // as allowed, and has characters that mean something in some output.
-func TestOnlyOperatorsSeeACriticalMachineBesideAnOldRelease(t *testing.T) {
+func TestOnlyOperatorsSeeACriticalMachine(t *testing.T) {
+	needs.Long(t)
 	needs.Programs(t, "curl")
 	t.Parallel()
-	c := startClusterOf(t, released.Since(t, "0.5.0")[0].Programs(t, "../.."), 3, map[string]string{"shop": ""})
-	leader, follower, old := c.servers[0], c.servers[1], c.servers[2]
+	c := startClusterOf(t, bin, 3, map[string]string{"shop": ""})
+	leader, follower, third := c.servers[0], c.servers[1], c.servers[2]
 	stem, zone := strings.Repeat("m", 248), strings.Repeat("z", 100)
 	machine := stem + `"%s\x`
 	for _, a := range []*agent{leader, follower} {
-		a.Bin, a.Flags = bin, append(a.Flags, "--machine", machine, "--zone", zone)
+		a.Flags = append(a.Flags, "--machine", machine, "--zone", zone)
 		a.Restart(t)
 		c.AwaitReady(t)
 	}
 	shop := c.sidecar("shop", "web")
-	shop.Bin = bin
-	shop.Restart(t)
 
-	// shows waits until a command succeeds and prints the texts. A leader of 0.5.0 knows no machines.
+	// shows waits until a command succeeds and prints the texts. The metrics need a known leader.
 	shows := func(command func() *exec.Cmd, texts ...string) (out string) {
 		t.Helper()
 		await(t, strings.Join(texts, " and "), func() bool {
@@ -52,7 +50,7 @@ func TestOnlyOperatorsSeeACriticalMachineBesideAnOldRelease(t *testing.T) {
 	warning, quoted := "the cluster stops if machine "+machine+" fails, because it has 2 of the 3 voters", `"`+stem+`\"%s\\x"`
 	t.Log(shows(status(follower), "healthy:  yes", "1 more may fail, but not machine "+machine, "warning:  "+warning))
 	shows(status(follower, "--json"), `"critical_machines"`, `"warnings"`, `"machine": `+quoted)
-	shows(status(old), "healthy:  yes")
+	shows(status(third), "healthy:  yes")
 	shows(metrics(leader), "raftlock_machine_critical{machine="+quoted+"} 1", `raftlock_zone_critical{zone="`+zone+`"} 1`)
 	if out := shows(status(shop, "--json"), `"shop"`) + shows(metrics(shop), "raftlock_serving 1"); strings.Contains(out, stem) {
 		t.Errorf("the tenant learns the machine's name:\n%s", out)
@@ -67,7 +65,7 @@ func TestOnlyOperatorsSeeACriticalMachineBesideAnOldRelease(t *testing.T) {
 	shows(metrics(leader), "raftlock_machine_critical{machine="+quoted+"} 0")
 
 	follower.Kill()
-	old.Kill()
+	third.Kill()
 	await(t, "the steps for a lost quorum", func() bool {
 		out, _ := status(leader)().Output() // it exits with 1
 		return strings.Contains(string(out), "docs/alerts.md#raftlocknoleader, or docs/dead-node.md")

@@ -4,19 +4,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/tests/needs"
 	"github.com/raftlock/raftlock/tests/released"
 )
 
 // The steps are those of docs/upgrade.md. The sidecar changes last, so each version of it meets a leader
 // of the other.
-func TestATenantKeepsItsLockThroughAnUpgradeFromOldReleasesAndARollback(t *testing.T) {
+func TestATenantKeepsItsLockThroughAnUpgradeAndARollback(t *testing.T) {
+	needs.Long(t)
 	t.Parallel()
-	for _, r := range released.Since(t, "0.4.0") {
-		t.Run(r.Version, func(t *testing.T) { upgradeAndRollBack(t, r.Programs(t, "../..")) })
-	}
-}
-
-func upgradeAndRollBack(t *testing.T, old string) {
+	old := released.Previous().Programs(t, "../..")
 	c := startClusterOf(t, old, 3, map[string]string{"shop": ""})
 	shop := c.sidecar("shop", "web")
 	held := shop.lock("report", time.Minute)

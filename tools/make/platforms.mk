@@ -1,18 +1,8 @@
-# Tests with old releases, systemd, Kubernetes, Docker, macOS and older kernels.
-
-# The packages whose tests run the programs of a release.
-WITH_RELEASES = ./tests/released $$($(GO) list -f '{{range .TestImports}}{{if eq . "github.com/raftlock/raftlock/tests/released"}}{{$$.ImportPath}}{{end}}{{end}}' ./...)
-
-.PHONY: old-releases-test
-old-releases-test: python-venv node-driver java-driver programs ## platforms: upgrade under load from every release, and run the other tests with old agents
-	while read -r version _; do $(GO) run ./tests/released/cmd/build $$version; done <tests/released/releases.txt
-	RAFTLOCK_RELEASES=all RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run OldRelease $(WITH_RELEASES)
-
-RELEASED ?= $(shell awk 'END { print $$1 }' tests/released/releases.txt)
+# Tests with the previous release, systemd, Kubernetes, Docker, macOS and older kernels.
 
 .PHONY: compare
-compare: python-venv programs ## platforms: run the tables of stops and waits on a release, and compare with today's results (RELEASED=the previous)
-	RAFTLOCK_COMPARE=$(RELEASED) $(GO) test -vet=off -count=1 -p 1 -timeout $(TEST_TIMEOUT) -run '^Test(Stops|GoWaits|PythonWaits|RunWaits)$$' ./cmd/internal/cli ./tests/contract
+compare: python-venv programs ## platforms: run the tables of stops and waits on the previous release, and compare with today's results
+	RAFTLOCK_COMPARE=1 $(GO) test -vet=off -count=1 -p 1 -timeout $(TEST_TIMEOUT) -run '^Test(Stops|GoWaits|PythonWaits|RunWaits)$$' ./cmd/internal/cli ./tests/contract
 
 .PHONY: deploy-check
 deploy-check: ## platforms: test the systemd units, the image and the manifests (mostly as root)

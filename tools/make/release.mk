@@ -3,7 +3,7 @@
 .PHONY: set-version record-release
 set-version: ## publish: begin the version VERSION, in the changelog and wherever else it stands
 	tools/set_version.sh '$(VERSION)'
-record-release: python-venv ## publish: add the release COMMIT to tests/released, with its API, source and data
+record-release: python-venv ## publish: make COMMIT the previous release in tests/released; of the one before, only the data stays
 	$(if $(COMMIT),,$(error Say which commit or tag was released: make record-release COMMIT=v1.2.3))
 	@$(HOST) go java maven
 	RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' $(GO) run ./tests/released/cmd/record '$(COMMIT)'

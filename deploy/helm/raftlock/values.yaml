@@ -12,7 +12,7 @@ voters: 5
 
 # For production, set this in your values file from the first install on, and found the cluster once
 # with "raftlock admin init". Voters that lose their volumes then never found a second one by
-# themselves. Images of 0.13.0 and older ignore it in silence.
+# themselves.
 joinOnly: false
 
 # The namespaces of applications. Their sidecars have no key, and reach only the locks listed here.

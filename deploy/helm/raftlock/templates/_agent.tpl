@@ -2,7 +2,7 @@
 What voters, sidecars and node agents have in common.
 
 "helm upgrade --reuse-values" takes the defaults of the old chart. So every template must work
-without the values that are newer than 0.3.0, and their defaults must be empty or false.
+without the values that the previous release lacks, and their defaults must be empty or false.
 */}}
 
 {{/* The fields of every agent's container. It ends inside the list "env". */}}

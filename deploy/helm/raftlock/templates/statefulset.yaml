@@ -39,7 +39,7 @@ spec:
         {{- include "raftlock.affinity" . | fromYaml | merge (deepCopy (default dict .Values.affinity)) | toYaml | nindent 8 }}
       topologySpreadConstraints:
         {{- /* Kubernetes allows only one strict constraint for a key. A sole voter is a majority on any node. */}}
-        {{- if and (.Values.nodes).noMajority (gt (int .Values.voters) 1) }}
+        {{- if and .Values.nodes.noMajority (gt (int .Values.voters) 1) }}
         {{- if and .Values.zones.required (eq .Values.zones.topologyKey "kubernetes.io/hostname") }}
           {{- fail "nodes.noMajority conflicts with zones.required, because zones.topologyKey is kubernetes.io/hostname: set zones.required=false" }}
         {{- end }}
@@ -50,7 +50,7 @@ spec:
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
           labelSelector: {matchLabels: {app.kubernetes.io/name: raftlock}}
-        {{- else if (.Values.nodes).required }}
+        {{- else if .Values.nodes.required }}
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
@@ -75,7 +75,7 @@ spec:
             {{- include "raftlock.memberEnv" . | nindent 12 }}
             - name: RAFTLOCK_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            # With this, status and an alert name a node that has the majority. Older images ignore it.
+            # With this, status and an alert name a node that has the majority.
             - name: RAFTLOCK_MACHINE
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
             # Kubernetes 1.35 and later copy this label from the node. Before, it is empty.
@@ -85,7 +85,6 @@ spec:
             # With names, a first start that is cut in two cannot make two clusters.
             - {name: RAFTLOCK_INITIAL, value: "{{ include "raftlock.voters" . }}"}
             {{- if .Values.joinOnly }}
-            # Images of 0.13.0 and older ignore this in silence.
             - {name: RAFTLOCK_JOIN_ONLY, value: "true"}
             {{- end }}
             {{- /* A sole voter waits for silent addresses, and without hairpin NAT its own Service is one. */}}

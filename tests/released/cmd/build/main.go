@@ -1,5 +1,5 @@
-// Command build compiles the programs of a release for a script, and prints their directory. Its argument
-// is the release's version. Run it in the module's directory.
+// Command build compiles the programs of the previous release for a script, and prints their directory.
+// Run it in the module's directory.
 package main
 
 import (
@@ -11,14 +11,10 @@ import (
 )
 
 func main() {
-	if len(os.Args) != 2 {
-		log.Fatal("usage: build VERSION")
+	if len(os.Args) != 1 {
+		log.Fatalf("build takes no argument, but got %q: it always builds %s", os.Args[1:], released.Previous().Version)
 	}
-	r, err := released.Find(os.Args[1])
-	if err != nil {
-		log.Fatal(err)
-	}
-	bin, err := r.Build(".")
+	bin, err := released.Previous().Build(".")
 	if err != nil {
 		log.Fatal(err)
 	}

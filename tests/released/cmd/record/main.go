@@ -1,5 +1,6 @@
-// Command record adds a release to tests/released: its source, its API and data that it has stored. Its
-// argument is the release's commit. "make record-release" runs it in the module's directory.
+// Command record adds a release to tests/released: its source, chart, public names and data that it has stored.
+// Of the release before it, only the data stays. The argument is the release's commit. "make record-release"
+// runs it in the module's directory.
 //
 // It needs git, tar, a JDK, Maven, and in RAFTLOCK_PYTHON a Python with the SDK's dependencies. It starts
 // no goroutine.
@@ -35,22 +36,45 @@ func main() {
 	}
 }
 
-// record changes nothing if it fails.
-func record(revision string) (err error) {
+func record(revision string) error {
 	r, err := identify(revision)
 	if err != nil {
 		return err
 	}
+	if err := add(r); err != nil {
+		return err
+	}
+	replaced := released.Previous() // the table was embedded before r was added
+	if err := keepOnlyData(replaced, r); err != nil {
+		return fmt.Errorf("%s is recorded, but more than the data of %s is left: %w", r.Version, replaced.Version, err)
+	}
+	fmt.Printf("Recorded %s in %s. Of %s, only the data is left.\n", r.Version, r.Dir(root), replaced.Version)
+	return nil
+}
+
+// keepOnlyData hands the old release's programs on to the next one, and deletes the rest of what is not data.
+func keepOnlyData(old, next released.Release) error {
+	return errors.Join(
+		os.Rename(old.NodeDir(root), next.NodeDir(root)),
+		os.Remove(old.ListingFile(root)), os.Remove(old.SourceFile(root)), os.Remove(old.ChartFile(root)),
+	)
+}
+
+// add changes nothing if it fails.
+func add(r released.Release) (err error) {
 	if err := os.Mkdir(r.Dir(root), 0o755); err != nil {
 		return err
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, os.RemoveAll(r.Dir(root)), os.RemoveAll(r.ListingFile(root)))
+			err = errors.Join(err, os.RemoveAll(r.Dir(root)))
 		}
 	}()
 	archive := append([]string{"archive", "--format=tar.gz", "-9", "--output", r.SourceFile(root), r.Commit, "--"}, sources...)
 	if _, err := run("git", archive...); err != nil {
+		return err
+	}
+	if _, err := run("git", "archive", "--format=tar.gz", "-9", "--prefix=raftlock/", "--output", r.ChartFile(root), r.Commit+":deploy/helm/raftlock"); err != nil {
 		return err
 	}
 	if err := recordAPI(r); err != nil {
@@ -64,10 +88,7 @@ func record(revision string) (err error) {
 		return err
 	}
 	_, err = fmt.Fprintln(table, r.Version, r.Commit)
-	if err = errors.Join(err, table.Close()); err == nil {
-		fmt.Printf("Recorded %s in %s.\n", r.Version, r.Dir(root))
-	}
-	return err
+	return errors.Join(err, table.Close())
 }
 
 // identify returns the release that a revision is, according to its changelog.
@@ -84,8 +105,10 @@ func identify(revision string) (released.Release, error) {
 	if heading == nil {
 		return released.Release{}, fmt.Errorf("the changelog of %s names no version", commit)
 	}
-	if known, err := released.Find(heading[1]); err == nil {
-		return released.Release{}, fmt.Errorf("%s has version %s, which is already recorded as commit %s", commit, known.Version, known.Commit)
+	for _, known := range released.All() {
+		if known.Version == heading[1] {
+			return released.Release{}, fmt.Errorf("%s has version %s, which is already recorded as commit %s", commit, known.Version, known.Commit)
+		}
 	}
 	return released.Release{Version: heading[1], Commit: commit}, nil
 }
@@ -101,9 +124,6 @@ func recordAPI(r released.Release) error {
 		return err
 	}
 	if _, err := run("bash", "-o", "pipefail", "-c", `git archive "$0" | tar -x -C "$1"`, r.Commit, tree); err != nil {
-		return err
-	}
-	if err := r.Unpack(root, tree); err != nil { // for its go.mod
 		return err
 	}
 	if _, err := run("mvn", "--batch-mode", "--quiet", "-Dmaven.repo.local="+repository, "--file", filepath.Join(tree, "sdk", "java"), "compile"); err != nil {
