@@ -1,12 +1,8 @@
 package sim
 
 import (
-	"context"
-	"errors"
 	"testing"
 	"time"
-
-	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
 // The first request that a new cluster gets may be of the newest kind.
@@ -23,8 +19,7 @@ func TestStoryNewClusterKnowsAllKindsAtOnce(t *testing.T) {
 	}
 }
 
-// If a member of a new cluster is lost before the version is raised, newer commands are refused
-// after a bounded wait, and ordinary locks work.
+// A new cluster that loses a member at once still grants every kind of lock without delay.
 func TestStoryNewClusterLosesAMember(t *testing.T) {
 	story(t, func(c *Cluster) {
 		leader := c.Leader()
@@ -36,15 +31,9 @@ func TestStoryNewClusterLosesAMember(t *testing.T) {
 		}
 		a := c.open(leader, "a", 10*time.Second)
 		began := c.W.Now()
-		_, err := a.TryLock(context.Background(), "ordinary")
-		c.must("an ordinary lock", err)
+		c.share(a, "x")
 		if took := c.W.Now() - began; took > time.Second {
-			c.Fatal("an ordinary lock took %v", took)
+			c.Fatal("a shared lock took %v", took)
 		}
-		if _, err := a.RLock(context.Background(), "x"); !errors.Is(err, raftlock.ErrUnsupported) || c.W.Now()-began > 11*time.Second {
-			c.Fatal("after %v: %v", c.W.Now()-began, err)
-		}
-		_, err = a.TryLock(context.Background(), "another")
-		c.must("the session lives", err)
 	})
 }

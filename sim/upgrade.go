@@ -3,10 +3,12 @@ package sim
 import (
 	"context"
 
-	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
+
+// versionOld is the highest cluster version that the older program, the previous release, knows.
+const versionOld = 4
 
 // Upgrade restarts the member's agent with the newest program.
 func (m *Member) Upgrade() {
@@ -33,9 +35,9 @@ type upgraded struct {
 func (n upgraded) Dial(ctx context.Context, addr string, hello *linkpb.Hello) (link.UpConn, *linkpb.Welcome, error) {
 	hello = clone(hello)
 	if hello.Server != nil {
-		hello.Server.VersionFirst = command.VersionFirst
+		hello.Server.VersionFirst = versionOld
 		if n.old {
-			hello.Server.Version = command.VersionFirst
+			hello.Server.Version = versionOld
 		}
 	}
 	return n.Network.Dial(ctx, addr, hello)

@@ -65,7 +65,6 @@ func BenchmarkAdopt(b *testing.B) {
 	v := newVoter(b)
 	old := v.start()
 	defer v.stop()
-	v.setVersion(command.VersionLongMinimum)
 	v.keepMany(100_000, time.Hour)
 	for b.Loop() {
 		l := newLeader(Config{Leadership: old.leadership, Clock: v.clock, Changes: v.changes, Log: slog.New(slog.DiscardHandler)})

@@ -46,7 +46,6 @@ func TestLateReleaseOfASharedLock(t *testing.T) {
 				v := newVoter(t)
 				l := v.start()
 				defer v.stop()
-				v.apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: 2}}})
 				v.share("other")
 				token := v.share("o")
 				release := func() *command.Command {
@@ -113,7 +112,6 @@ func TestLateReleaseSparesANewShare(t *testing.T) {
 		v := newVoter(t)
 		l := v.start()
 		defer v.stop()
-		v.apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: 2}}})
 		token := v.share("o")
 		time.Sleep(40 * time.Second)
 		v.share("other")

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/raftlock/raftlock/fsm/command"
 )
 
 func TestOutlookNamesWhoKeepsLocks(t *testing.T) {
@@ -15,7 +13,6 @@ func TestOutlookNamesWhoKeepsLocks(t *testing.T) {
 		v := newVoter(t)
 		l := v.start()
 		defer v.stop()
-		v.setVersion(command.VersionKeptUser)
 		l.LimitState(8 << 10)
 		for i := range 30 {
 			v.takeKept(fmt.Sprint("order/", i), time.Minute)

@@ -38,7 +38,6 @@ func withTenants(t *testing.T, f func(*testing.T, *voter)) {
 		v.clock = func() time.Duration { return clock() + time.Duration(v.skew.Add(v.readingTakes.Load())) }
 		v.start()
 		defer v.stop()
-		v.apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: command.VersionTenants}}})
 		f(t, v)
 		v.node.Inspect(func(s *fsm.State) {
 			if err := s.Check(); err != nil {

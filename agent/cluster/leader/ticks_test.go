@@ -10,10 +10,6 @@ import (
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
-func (v *voter) setVersion(version uint32) {
-	v.apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: version}}})
-}
-
 func (v *voter) takePlain(lock string, ttl time.Duration) {
 	v.apply(&command.Command{Kind: &command.Command_PlainAcquire{PlainAcquire: &command.PlainAcquire{
 		Owner: "o", Lock: lock, TtlNanos: uint64(ttl), Identity: "uid:1",
@@ -34,12 +30,6 @@ func TestTicksOnlyWhileNeeded(t *testing.T) {
 		v := newVoter(t)
 		v.start()
 		defer v.stop()
-		v.setVersion(2)
-		v.takePlain("x", 20*time.Second)
-		if n := v.entriesIn(time.Minute); n != 1 {
-			t.Errorf("%d entries at cluster version 2, want only the end of the lock", n)
-		}
-		v.setVersion(3)
 		if n := v.entriesIn(time.Minute); n != 0 {
 			t.Errorf("an idle cluster wrote %d entries", n)
 		}
@@ -60,7 +50,6 @@ func TestTicksOfANewLeader(t *testing.T) {
 		v := newVoter(t)
 		v.start()
 		defer func() { v.stop() }()
-		v.setVersion(3)
 		v.takePlain("x", time.Minute)
 		v.stop()
 		v.start()
@@ -74,7 +63,7 @@ func TestTicksOfANewLeader(t *testing.T) {
 }
 
 // The only voter cannot know whether its disk has lost a renewal, so a plain lock gets its whole
-// TTL after a restart. A minimum time goes on, even if no leader lasts for a tenth of it.
+// TTL after a restart. A minimum time goes on, however briefly each leader lasts.
 func TestRestartsOfTheOnlyVoter(t *testing.T) {
 	needs.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -82,12 +71,10 @@ func TestRestartsOfTheOnlyVoter(t *testing.T) {
 		v := newVoter(t)
 		v.start()
 		defer func() { v.stop() }()
-		v.setVersion(2)
 		taken := time.Now()
-		v.takeKept("job", long) // before the upgrade
+		v.takeKept("job", long)
 		v.takePlain("x", long)
-		time.Sleep(3 * long / command.TenthsAll)
-		v.setVersion(3)
+		time.Sleep(30 * time.Second)
 		most := long + (2+restarts)*tickInterval
 		for range restarts {
 			time.Sleep(7 * time.Second)
@@ -115,7 +102,6 @@ func TestRestartWithoutAJump(t *testing.T) {
 		v := newVoter(t)
 		v.start()
 		defer func() { v.stop() }()
-		v.setVersion(3)
 		v.apply(&command.Command{Kind: &command.Command_JumpTokens{JumpTokens: &command.JumpTokens{UnixSeconds: 3 << 30}}})
 		v.takePlain("x", 20*time.Second)
 		time.Sleep(15 * time.Second)

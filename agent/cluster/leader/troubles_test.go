@@ -33,9 +33,6 @@ func TestMarkTroubles(t *testing.T) {
 	check("absent", false, true)
 	l.progress.began = now // the agents are still looking for this leader
 	check("absent", false, false)
-	l.progress.began = 0
-	link(nil, 0, false) // an agent of 0.1.0 may be any server
-	check("absent", false, false)
 }
 
 // The voter l leads. Each pair is a follower, and another that does not answer it.

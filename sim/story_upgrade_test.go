@@ -1,0 +1,65 @@
+package sim
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/raftlock/raftlock/fsm/command"
+)
+
+// waitNewest waits until the cluster has the newest version, and each voter's data directory requires it.
+func (c *Cluster) waitNewest(within time.Duration) {
+	c.Wait(within, "newest cluster version, on every voter's disk", func() bool {
+		leader := c.Leader()
+		if leader == nil || leader.Agent().Raft().Leader() == nil || c.version() != command.VersionNewest {
+			return false
+		}
+		marked := make(map[string]uint32)
+		for _, a := range leader.Agent().Raft().Leader().Agents() {
+			marked[a.Name] = a.Marked
+		}
+		for _, m := range c.Voters {
+			if marked[m.name] != command.VersionNewest {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// A new cluster needs neither finish-upgrade nor a day's wait. It stores its number of voters at once, too.
+func TestStoryNewClusterGetsTheNewestVersion(t *testing.T) {
+	story(t, func(c *Cluster) {
+		c.waitNewest(5 * time.Second)
+		if voters := c.Leader().node().StaleView().Voters(); int(voters) != len(c.Voters) {
+			c.Fatal("the state asks for %d voters, want %d", voters, len(c.Voters))
+		}
+	})
+}
+
+// Voters are upgraded one after another. The cluster keeps the older program's version, and so the way
+// back, until the upgrade is finished. Locks work throughout.
+func TestStoryRollingUpgrade(t *testing.T) {
+	story(t, func(c *Cluster) {
+		a, b := c.open(c.Forwarders[0], "a", 30*time.Second), c.open(c.Forwarders[1], "b", 30*time.Second)
+		kept := c.lock(a, "kept")
+		for _, m := range c.Voters {
+			if accepted := c.finishUpgrade(); accepted != (command.VersionNewest == versionOld) {
+				c.Fatal("%s has the older program, and finish-upgrade is accepted: %t", m.Host, accepted)
+			}
+			c.must("unlock", c.share(b, "x").Unlock(context.Background()))
+			m.Upgrade()
+			c.WaitLeader(time.Minute)
+			time.Sleep(5 * time.Second)
+			if version := c.version(); version != versionOld {
+				c.Fatal("the cluster has version %d before the upgrade is finished", version)
+			}
+		}
+		c.Wait(time.Minute, "leader that can finish the upgrade", c.finishUpgrade)
+		c.waitNewest(time.Minute)
+		if !kept.Valid() {
+			c.Fatal("the upgrade has cost a lock")
+		}
+	}, func(cfg *ClusterConfig) { cfg.Old = true })
+}
