@@ -14,8 +14,7 @@ type startup struct {
 	awaits string // what the agent waits for, as last reported
 }
 
-// heard records what the leader says this agent is waiting for; "" means that it is ready. Leaders
-// of older releases always send "".
+// heard records what the leader says this agent is waiting for; "" means that it is ready.
 func (s *startup) heard(awaits string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -33,20 +32,6 @@ func (s *startup) waitsFor() string {
 		return "waiting for a leader"
 	}
 	return s.awaits
-}
-
-// awaitsVerification returns a message while this agent is a starting voter that has not verified
-// its log, and "" otherwise. An election that needs such a voter takes seconds longer. Leaders of
-// 0.4.0 and older do not wait for that themselves.
-func (a *Agent) awaitsVerification(b *linkpb.BeatAnswer) string {
-	if b.Membership == linkpb.Membership_MEMBERSHIP_NONE {
-		return "" // removed while offline, although the local Raft state may still say voter
-	}
-	node := a.Node()
-	if node == nil || a.startup.waitsFor() == "" || node.LogVerified() || a.raft.Role() != telemetry.Voter {
-		return ""
-	}
-	return "waiting until this voter has verified its log"
 }
 
 // awaitsPaths returns a message while this agent is a starting voter that may be cut off from the other

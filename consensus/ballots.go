@@ -184,7 +184,7 @@ func (n *Node) isFastMajority(voters []Server) bool {
 	}
 	fast := 1
 	for _, a := range n.askMembers(context.Background(), voters, n.farthest(), true) {
-		if a.DiskDelay > 0 && a.DiskDelay < fastDisk { // older releases report 0
+		if a.DiskDelay > 0 && a.DiskDelay < fastDisk { // 0: not measured yet
 			fast++
 		}
 	}

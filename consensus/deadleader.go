@@ -180,7 +180,7 @@ func (n *Node) turn(ctx context.Context, leader ServerID, term uint64, silent bo
 		return 0, false
 	}
 	turn, end, delay := 0, n.LogEnd(), n.DiskDelay()
-	byDisk := delay > 0 // only if all report their delays, because older releases do not rank by them
+	byDisk := delay > 0 // only if all have measured their delays, so that all rank alike
 	for _, a := range answers {
 		byDisk = byDisk && a.DiskDelay > 0
 	}

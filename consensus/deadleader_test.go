@@ -77,8 +77,8 @@ func TestDeadLeaderIsReplacedByOneOfManyWhoThinkTheyAreFirst(t *testing.T) {
 	})
 }
 
-// The voter that should start the election first does not notice that the leader is dead, or runs
-// an older release. The next one takes its turn.
+// The voter that should start the election first does not notice that the leader is dead.
+// The next one takes its turn.
 func TestDeadLeaderIsReplacedByTheNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5, 0, nil)

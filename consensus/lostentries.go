@@ -14,7 +14,7 @@ import (
 var ErrEntriesLost = errors.New("the cluster has lost entries that were committed: look for a voter's disk that was restored or copied")
 
 // The applied index is saved in the stable store every noteEvery, except during a vote, so that it
-// survives a restart. Older versions ignore the key.
+// survives a restart.
 const (
 	storedApplied = "RaftLockApplied"
 	noteEvery     = time.Second

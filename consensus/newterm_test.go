@@ -10,7 +10,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/consensus/hraft/rafttest"
 )
 
@@ -217,13 +216,9 @@ func TestForgottenLeapIsNotRepeated(t *testing.T) {
 // All voters restart at once, so all are candidates, and none can use another's random leap. They need about as
 // long as with right clocks: on these slow disks, that is up to 10 s.
 func TestRivalsWithWrongClocksElectALeader(t *testing.T) {
-	for name, wall := range map[string]func(i int, term uint64) time.Time{
-		"all were corrected": func(int, uint64) time.Time { return time.Now() },
-		"an hour apart":      func(i int, _ uint64) time.Time { return time.Now().Add(time.Duration(i%3) * time.Hour) },
-		// Up to 0.12.0, every term ahead of the clock counts as unused, as if the clock had just passed it.
-		"some run 0.12.0": func(i int, term uint64) time.Time {
-			return time.UnixMilli(max(time.Now().UnixMilli(), int64(i%2)*int64(term+2)))
-		},
+	for name, wall := range map[string]func(i int) time.Time{
+		"all were corrected": func(int) time.Time { return time.Now() },
+		"an hour apart":      func(i int) time.Time { return time.Now().Add(time.Duration(i%3) * time.Hour) },
 	} {
 		for _, voters := range []int{3, 5} {
 			t.Run(fmt.Sprintf("%s, %d voters", name, voters), func(t *testing.T) {
@@ -240,11 +235,7 @@ func TestRivalsWithWrongClocksElectALeader(t *testing.T) {
 					c.tune = func(cfg *Config) {
 						patient(cfg)
 						i := slices.IndexFunc(c.members, func(m *member) bool { return m.id == cfg.ServerID })
-						disk := c.members[i].disk
-						cfg.Wall = func() time.Time {
-							term, _ := disk.InmemStore.GetUint64([]byte(hraft.StoredTerm))
-							return wall(i, term)
-						}
+						cfg.Wall = func() time.Time { return wall(i) }
 					}
 					c.restart(time.Minute, nil)
 					for _, m := range c.members {

@@ -67,7 +67,7 @@ type preVoteFacts struct {
 	voter    LogStatus
 	electing bool
 	// search is the candidate's own search for a newer log, on behalf of an unverified voter. That voter may not
-	// know how far away the new members are, and up to 0.6.0 it does not ask them at all.
+	// know how far away the new members are.
 	search searchResult
 	// own is the status of the candidate's log.
 	own LogStatus

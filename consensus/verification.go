@@ -51,7 +51,7 @@ func (e LogEnd) Compare(other LogEnd) int {
 // Candidate is what a voter needs to know of a candidate, to say whether its vote counts.
 type Candidate struct {
 	LogEnd LogEnd
-	// Members is the candidate's configuration. It is empty if the candidate runs 0.6.0 or older.
+	// Members is the candidate's configuration.
 	Members []Server
 }
 

@@ -16,7 +16,7 @@ import (
 // even if known is 0. But its first leader adds a jump of varying size, so its tokens can still be lower.
 //
 // voters is the target number of voters of the new cluster, if the state has none. It is 1, 3, 5 or
-// 7. The new cluster starts with version 2 at least, because 0.1.0 cannot take part in one.
+// 7. The new cluster starts with version 2 at least, which a target number of voters needs.
 func (v *View) Reborn(clusterID string, unixSeconds, known uint64, voters uint32) *View {
 	h := v.header
 	h.clusterID, h.index, h.term = clusterID, 0, 0

@@ -54,7 +54,7 @@ type metadata struct {
 	forwarder, noRaft   bool
 	keys                keyIDs
 	expect              int
-	// joinList is a checksum of the join targets. It is 0 up to 0.12.0.
+	// joinList is a checksum of the join targets.
 	joinList uint32
 }
 

@@ -29,7 +29,7 @@ const (
 func (v *view) large() bool { return v.others+1 > smallPoolMax && !v.noCluster }
 
 // diallers returns how many living agents, this one included, share its turns. An agent with other targets would
-// leave its turns unused. One of an older release does not say which it has, so it does not count either.
+// leave its turns unused.
 func (v *view) diallers() int { return v.others + 1 - v.otherJoinLists }
 
 // takesTurns reports whether this agent leaves most of its dials to others.

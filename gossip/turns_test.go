@@ -321,9 +321,9 @@ func TestOnlyAgentsWithTheSameTargetsShareTurns(t *testing.T) {
 	const pool, minutes = 300, 30
 	for _, row := range []struct {
 		same        int
-		others      uint32  // their checksum: 0.12.0 has none
+		others      uint32  // their checksum
 		least, most float64 // dials a second, by all with the same targets
-	}{{30, checksumOf([]string{seedB, seedC}), 0.8, 1.2}, {100, checksumOf([]string{seedB, seedC}), 5, 10}, {100, 0, 5, 10}} {
+	}{{30, checksumOf([]string{seedB, seedC}), 0.8, 1.2}, {100, checksumOf([]string{seedB, seedC}), 5, 10}} {
 		joins(t, []string{seedA, seedB}, func(t *testing.T, s *story) {
 			var members []serf.Member
 			for i, address := range manyAddresses(pool - 1) {

@@ -24,7 +24,7 @@ type Member struct {
 	ClusterID string
 	// Forwarder: the agent is configured never to vote.
 	Forwarder bool
-	// Expect is the agent's --expect. It is 0 if the agent has a cluster, or is older than 0.9.0.
+	// Expect is the agent's --expect. It is 0 if the agent has a cluster.
 	Expect int
 	// NoRaft: the agent could vote, and says that it runs no Raft server now.
 	NoRaft bool

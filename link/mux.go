@@ -21,8 +21,7 @@ type Protocol string
 const (
 	// RaftLibrary carries messages in the format of the Raft library.
 	RaftLibrary Protocol = "rft\x01"
-	// RaftAppends carries new entries and heartbeats in a cheaper format. Older agents treat
-	// such a connection as gRPC, and close it without logging anything.
+	// RaftAppends carries new entries and heartbeats in a cheaper format.
 	RaftAppends Protocol = "rft\x02"
 )
 

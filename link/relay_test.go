@@ -95,7 +95,7 @@ func TestRelayRefusesOtherAddresses(t *testing.T) {
 	})
 }
 
-// Such an agent takes the connection for gRPC, as older releases do.
+// Such an agent takes the connection for gRPC.
 func TestAgentThatDoesNotRelay(t *testing.T) {
 	testRelay(t, false, func(x *relayTest) {
 		if _, err := x.linkTo("leader"); err == nil {

@@ -96,7 +96,7 @@ func (g *Guard) proveTo(ctx context.Context, conn net.Conn, credentials []creden
 	case errors.As(err, new(tls.RecordHeaderError)):
 		return nil, foreignError("the peer has no key, or is not an agent: " + addKey)
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
-		// Up to 0.11.0, this is all that an agent without a key answers. It must count as foreign, or this
+		// This may be all that arrives from an agent without a key. It must count as foreign, or this
 		// agent could start a second cluster beside it.
 		return nil, errHungUp
 	}

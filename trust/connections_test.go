@@ -267,7 +267,7 @@ func (closing) Write(p []byte) (int, error) { return len(p), nil }
 func (c closing) Read([]byte) (int, error)  { return 0, c.err }
 func (closing) Close() error                { return nil }
 
-// A handshake that was merely closed does not show that the peer lacks a key. But older agents without a key
+// A handshake that was merely closed does not show that the peer lacks a key. But agents without a key may
 // only close or reset, and must still be foreign, or be dialled in plaintext where that is allowed.
 func TestClosedHandshake(t *testing.T) {
 	for _, end := range []error{io.EOF, syscall.ECONNRESET, syscall.EPIPE} {

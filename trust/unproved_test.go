@@ -20,7 +20,7 @@ func helloOf(config *tls.Config) []byte {
 	return sent.Bytes()
 }
 
-// Agents after 0.11.0 refuse a larger ClientHello. If a new Go version fails this test, offer fewer key shares.
+// Agents refuse a larger ClientHello. If a new Go version fails this test, offer fewer key shares.
 func TestOwnHelloHasRoomToGrow(t *testing.T) {
 	credentials := slices.Repeat([]credential{keysOf(t, 1)[0].credential}, keysMax+1)
 	if n := len(helloOf(tlsConfig(credentials))); n == 0 || n > helloMax*3/4 {

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// The files in the data directory by which a start tells the host's own address from a floating one. Older
-// releases read the first two, so each has one IP address and nothing else.
+// The files in the data directory by which a start tells the host's own address from a floating one. The previous
+// release reads the first two, so each has one IP address and nothing else.
 const (
 	// addressFile has the address that an interface or subnet in --bind last stood for.
 	addressFile = "address"

@@ -114,7 +114,7 @@ func (h *addressHost) play(step string) {
 			h.t.Error("the former address is still stored")
 		}
 	case "at":
-		// Older releases read the file too.
+		// The previous release reads the file too.
 		stored, err := h.data.Load(addressFile)
 		h.must(err)
 		if want := storyAddresses[rest]; h.at != want || string(stored) != want.String() {

@@ -18,7 +18,7 @@ import (
 // (appends_format.go, decision 0022).
 //
 // The library's transport still carries all other messages. It also carries appends that are too
-// large for the format, and those for agents of older versions.
+// large for the format, and those for a server that has refused the connection.
 
 // askAgainAfter is how long we fall back to the library's transport after a server has refused the
 // dedicated AppendEntries connection.
@@ -106,7 +106,7 @@ func (s *appendSender) take(to raft.ServerAddress) (*appendConn, error) {
 }
 
 // dial opens a new AppendEntries connection. It returns errUseLibrary if the peer closes it or
-// sends the wrong greeting, as older versions and agents without a running Raft server do.
+// sends the wrong greeting, as agents without a running Raft server do.
 func (s *appendSender) dial(to raft.ServerAddress) (*appendConn, error) {
 	conn, err := s.stream.Dial(to, messageTimeout)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// libraryOnly returns streams on which all other servers seem to be of an older version.
+// libraryOnly returns streams on which all other servers refuse the connection for appends.
 func libraryOnly(library Stream) Streams {
 	return Streams{Library: library, Appends: hangsUp{new(pipes).listen("")}}
 }

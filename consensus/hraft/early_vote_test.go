@@ -128,8 +128,8 @@ func (d *dyingStore) SetUint64(key []byte, value uint64) error {
 }
 
 // A server votes, for itself or for another, and crashes after some writes. It starts again with our
-// repairs, or with the library alone, which reads the store as the oldest release does. Later ones also
-// refuse the stored candidate. If the vote has counted, the server must not give another.
+// repairs, or with the library alone.
+// If the vote has counted, the server must not give another.
 func TestNoSecondVoteAfterACrash(t *testing.T) {
 	const writesOfAVote = 2
 	for _, own := range []bool{false, true} {

@@ -7,7 +7,7 @@ import "time"
 const repeatsEvery = time.Minute
 
 // repeating lists the messages to rate-limit. raft repeats them while a peer is unreachable, or
-// while a removed peer keeps running (0.1.0 does not notice its own removal). Messages about this
+// while a removed peer keeps running. Messages about this
 // server's terms, votes and elections are always logged.
 var repeating = map[string]bool{
 	"failed to appendEntries to":     true,

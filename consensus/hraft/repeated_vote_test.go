@@ -19,7 +19,6 @@ func TestRepeatedRequestGetsTheSameVote(t *testing.T) {
 		"the same":                      {first: "a", second: "a", granted: true},
 		"another candidate":             {first: "a", second: "b"},
 		"another log":                   {first: "a", second: "a", index: 1},
-		"without an id":                 {},
 		"to a stale voter":              {first: "a", second: "a", stale: true, granted: true},
 		"from another to a stale voter": {first: "a", second: "b", stale: true},
 		"much later":                    {first: "a", second: "a", after: repeatWithin},

@@ -16,8 +16,8 @@ import (
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
-// raft.db never gets smaller while it is open, and releases up to 0.3.0 let it grow until the disk
-// was full. Shrink gives that space back. Its steps are in an order that needs hardly any free
+// raft.db never gets smaller while it is open, and an old data directory may have one that
+// fills the disk. Shrink gives that space back. Its steps are in an order that needs hardly any free
 // space, and a crash after any of them loses nothing.
 //
 // Tests: TestShrink in package consensus, and TestDisksThatAnOldReleaseHasFilled and

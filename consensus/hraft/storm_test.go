@@ -18,7 +18,7 @@ import (
 )
 
 // TestElectionStorm starts rival elections, and cuts the power, mostly while votes are being written. A server
-// returns with what had reached its disk, and sometimes runs the library alone, as the oldest release does.
+// returns with what had reached its disk, and sometimes runs the library alone.
 //
 // It runs stormSeeds seeds, from RAFTLOCK_SEED or 1. With RAFTLOCK_SEARCH=1m, it runs fresh ones for that long. A
 // seed fixes the faults, but neither the library's timers nor the order of goroutines.

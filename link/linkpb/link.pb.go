@@ -28,7 +28,7 @@ const (
 type Membership int32
 
 const (
-	// The leader does not know yet, or runs an older version.
+	// The leader does not know yet.
 	Membership_MEMBERSHIP_UNSPECIFIED Membership = 0
 	// The agent has to run a Raft server.
 	Membership_MEMBERSHIP_MEMBER Membership = 1
@@ -82,8 +82,7 @@ func (Membership) EnumDescriptor() ([]byte, []int) {
 type Memory int32
 
 const (
-	// A leader has brought this server up to date since it started: its vote counts. Older agents
-	// always send this value.
+	// A leader has brought this server up to date since it started: its vote counts.
 	Memory_MEMORY_WHOLE Memory = 0
 	// The server has not verified its log, and another server may have a newer log than the
 	// candidate. The vote does not count.
@@ -543,10 +542,10 @@ type Login struct {
 	// Random. The hello's incarnation has to be derived from it (link.Incarnation), so that a sidecar
 	// cannot claim the incarnation of another agent.
 	Secret []byte `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`
-	// The certificates that the sidecar accepts, for the operator's eyes. 0.4.0 sends none.
+	// The certificates that the sidecar accepts, for the operator's eyes.
 	Pins []string `protobuf:"bytes,10,rep,name=pins,proto3" json:"pins,omitempty"`
 	// How the sidecar completes short lock names. It says nothing if it is going to take the first of
-	// TenantWelcome.prefixes. Nor does a sidecar of 0.4.0.
+	// TenantWelcome.prefixes.
 	//
 	// Types that are valid to be assigned to Naming:
 	//
@@ -720,7 +719,7 @@ type Hello struct {
 	// The number of this link. It rises with each link of an incarnation, and a newer link replaces
 	// an older one.
 	Link uint64 `protobuf:"varint,6,opt,name=link,proto3" json:"link,omitempty"`
-	// Older agents leave it unset, and cannot become Raft members.
+	// Only an agent that sets it can become a Raft member.
 	Server *HelloServer `protobuf:"bytes,7,opt,name=server,proto3" json:"server,omitempty"`
 	// The link takes a detour through another server, so it shows no path between this agent and the leader.
 	Relayed       bool `protobuf:"varint,8,opt,name=relayed,proto3" json:"relayed,omitempty"`
@@ -826,14 +825,13 @@ type HelloServer struct {
 	Forwarder bool `protobuf:"varint,4,opt,name=forwarder,proto3" json:"forwarder,omitempty"`
 	// The highest cluster version whose commands this program can apply.
 	Version uint32 `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"`
-	// The same for the oldest program that has used the data directory. 0 means unknown, so it may be
-	// 1.
+	// The same for the oldest program that has used the data directory. 0 means unknown.
 	VersionFirst uint32 `protobuf:"varint,6,opt,name=version_first,json=versionFirst,proto3" json:"version_first,omitempty"`
 	// The software version, for display.
 	Software string `protobuf:"bytes,7,opt,name=software,proto3" json:"software,omitempty"`
 	// A leader without this setting (--prefer-leader) should hand over to this agent, if it votes.
 	PreferLeader bool `protobuf:"varint,8,opt,name=prefer_leader,json=preferLeader,proto3" json:"prefer_leader,omitempty"`
-	// The machine that the agent may share with others (--machine). Up to release 0.5.0, it is empty.
+	// The machine that the agent may share with others (--machine).
 	Machine       string `protobuf:"bytes,9,opt,name=machine,proto3" json:"machine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1379,8 +1377,7 @@ type Beat struct {
 	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	// The ids of the sessions not to renew, 16 bytes each.
 	Except [][]byte `protobuf:"bytes,2,rep,name=except,proto3" json:"except,omitempty"`
-	// The index of the last entry that the agent's replica has applied, if it has one. Up to release
-	// 0.4.0, this includes entries that are only queued for that.
+	// The index of the last entry that the agent's replica has applied, if it has one.
 	Applied uint64 `protobuf:"varint,3,opt,name=applied,proto3" json:"applied,omitempty"`
 	// The agent is being drained (raftlock admin drain), so another agent should take over its vote.
 	Leaving bool `protobuf:"varint,4,opt,name=leaving,proto3" json:"leaving,omitempty"`
@@ -1394,7 +1391,7 @@ type Beat struct {
 	Stalled bool `protobuf:"varint,7,opt,name=stalled,proto3" json:"stalled,omitempty"`
 	// The agent has not been ready since its start. The answer says what it waits for.
 	Starting bool `protobuf:"varint,8,opt,name=starting,proto3" json:"starting,omitempty"`
-	// Only Raft members report this, from release 0.4.0 on.
+	// Only Raft members report this.
 	Vitals *Vitals `protobuf:"bytes,9,opt,name=vitals,proto3" json:"vitals,omitempty"`
 	// The agent's Raft server has not verified its log since its start.
 	Unverified bool `protobuf:"varint,30,opt,name=unverified,proto3" json:"unverified,omitempty"`
@@ -1628,9 +1625,7 @@ type TenantPort struct {
 	// Identifies the loaded tenants file.
 	Digest string `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
 	// The pin of its certificate.
-	Pin string `protobuf:"bytes,2,opt,name=pin,proto3" json:"pin,omitempty"`
-	// The text of the first of the problems, for agents of 0.4.0. Those send none of the fields below.
-	Problem  string           `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
+	Pin      string           `protobuf:"bytes,2,opt,name=pin,proto3" json:"pin,omitempty"`
 	Problems []*TenantProblem `protobuf:"bytes,4,rep,name=problems,proto3" json:"problems,omitempty"`
 	// Like digest, but the same for files that differ only in comments and layout.
 	EntriesDigest string `protobuf:"bytes,5,opt,name=entries_digest,json=entriesDigest,proto3" json:"entries_digest,omitempty"`
@@ -1678,13 +1673,6 @@ func (x *TenantPort) GetDigest() string {
 func (x *TenantPort) GetPin() string {
 	if x != nil {
 		return x.Pin
-	}
-	return ""
-}
-
-func (x *TenantPort) GetProblem() string {
-	if x != nil {
-		return x.Problem
 	}
 	return ""
 }
@@ -1774,7 +1762,6 @@ type Propose struct {
 	// The trace context of the request, if it is traced. It never enters the log.
 	Trace *Trace `protobuf:"bytes,3,opt,name=trace,proto3" json:"trace,omitempty"`
 	// For a plain release: the applied index that the agent knew when it first sent the release.
-	// Older agents leave it unset.
 	Since *uint64 `protobuf:"varint,4,opt,name=since,proto3,oneof" json:"since,omitempty"`
 	// This is a retry, and an earlier attempt may have been applied.
 	Again         bool `protobuf:"varint,5,opt,name=again,proto3" json:"again,omitempty"`
@@ -2071,7 +2058,6 @@ type GetLock struct {
 	// Also return the holders and the waiters, at most 1000 of each.
 	People bool `protobuf:"varint,2,opt,name=people,proto3" json:"people,omitempty"`
 	// Return only one holder: the one with this token or the plain holder with this owner, or else any.
-	// A replica before 0.7.0 returns all.
 	Brief         bool   `protobuf:"varint,3,opt,name=brief,proto3" json:"brief,omitempty"`
 	Token         uint64 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
 	Owner         string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
@@ -2151,7 +2137,6 @@ type WatchLocks struct {
 	// Return the changes after this position. If unset, return only the current position.
 	After *Position `protobuf:"bytes,1,opt,name=after,proto3" json:"after,omitempty"`
 	// In place of after: return at once the changes up to and including this position, newest first.
-	// Leaders up to 0.7.0 ignore it.
 	UpTo          *Position `protobuf:"bytes,2,opt,name=up_to,json=upTo,proto3" json:"up_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2731,8 +2716,7 @@ func (*Down_Query) isDown_Frame() {}
 type BeatAnswer struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	// The leader's applied index, from which a voter learns whether it has caught up. Older leaders
-	// send 0.
+	// The leader's applied index, from which a voter learns whether it has caught up.
 	Applied uint64 `protobuf:"varint,2,opt,name=applied,proto3" json:"applied,omitempty"`
 	// Whether the agent's Raft server is in the configuration. A server that was removed
 	// does not hear of it from Raft.
@@ -2741,15 +2725,14 @@ type BeatAnswer struct {
 	// cluster has that version, or gets it as soon as all members have done so.
 	Mark uint32 `protobuf:"varint,4,opt,name=mark,proto3" json:"mark,omitempty"`
 	// Answers Beat.starting: a human-readable text that says what the agent still waits for. Empty if
-	// the agent is ready. Older leaders always leave it empty.
+	// the agent is ready.
 	Awaits string `protobuf:"bytes,5,opt,name=awaits,proto3" json:"awaits,omitempty"`
 	// Only for tenants: as in TenantWelcome.
 	Links uint32 `protobuf:"varint,6,opt,name=links,proto3" json:"links,omitempty"`
 	// The id of a cluster that goes back to the same founding, and has a leader too. Empty if the leader knows of
-	// none. Tenants and agents of older leaders never get it.
+	// none. Tenants never get it.
 	Rival string `protobuf:"bytes,7,opt,name=rival,proto3" json:"rival,omitempty"`
-	// How many entries the agent's replica has yet to apply, or 0 unless it lags. Leaders up to release
-	// 0.4.0 leave it unset.
+	// How many entries the agent's replica has yet to apply, or 0 unless it lags.
 	Behind        *uint64 `protobuf:"varint,30,opt,name=behind,proto3,oneof" json:"behind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2851,14 +2834,13 @@ type Proposed struct {
 	// For an acquire that waits or was refused with HELD: the trace of the holder's acquire, if this
 	// leader has it.
 	Holder *Trace `protobuf:"bytes,5,opt,name=holder,proto3" json:"holder,omitempty"`
-	// The holder in that case. Leaders before 0.8.0 set it only if the proposal had a trace.
+	// The holder in that case.
 	HeldBy *command.Holder `protobuf:"bytes,6,opt,name=held_by,json=heldBy,proto3" json:"held_by,omitempty"`
-	// For a plain acquire or release: the leader's applied index. Older leaders send 0.
+	// For a plain acquire or release: the leader's applied index.
 	Applied uint64 `protobuf:"varint,7,opt,name=applied,proto3" json:"applied,omitempty"`
-	// For a resume: how many holds the session has. It is only for metrics. Leaders before 0.5.0 send 0.
+	// For a resume: how many holds the session has. It is only for metrics.
 	Holds uint64 `protobuf:"varint,8,opt,name=holds,proto3" json:"holds,omitempty"`
 	// For an acquire: how long it waited for disks and other voters, and the rest of its time at the leader.
-	// Leaders before 0.8.0 send 0.
 	ReplicationNanos uint64 `protobuf:"varint,9,opt,name=replication_nanos,json=replicationNanos,proto3" json:"replication_nanos,omitempty"`
 	QueuedNanos      uint64 `protobuf:"varint,10,opt,name=queued_nanos,json=queuedNanos,proto3" json:"queued_nanos,omitempty"`
 	// The process of held_by, and the first 64 bytes of "command" in its metadata, as far as a read shows them.
@@ -3151,9 +3133,8 @@ type QueryAnswer struct {
 	Sessions    []*SessionInfo `protobuf:"bytes,8,rep,name=sessions,proto3" json:"sessions,omitempty"`
 	NextSession []byte         `protobuf:"bytes,9,opt,name=next_session,json=nextSession,proto3" json:"next_session,omitempty"`
 	Changes     *LockChanges   `protobuf:"bytes,10,opt,name=changes,proto3" json:"changes,omitempty"`
-	// Older leaders leave it out.
-	Counts *LockCounts `protobuf:"bytes,11,opt,name=counts,proto3" json:"counts,omitempty"`
-	Tenant *TenantUse  `protobuf:"bytes,12,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Counts      *LockCounts    `protobuf:"bytes,11,opt,name=counts,proto3" json:"counts,omitempty"`
+	Tenant      *TenantUse     `protobuf:"bytes,12,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// If ok is false and the leader refuses a tenant's read: CODE_DENIED, CODE_INVALID or CODE_RATE_LIMITED.
 	Refusal       command.Code `protobuf:"varint,13,opt,name=refusal,proto3,enum=raftlock.command.v1.Code" json:"refusal,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3436,7 +3417,7 @@ type LockInfo struct {
 	TtlNanos uint64                 `protobuf:"varint,6,opt,name=ttl_nanos,json=ttlNanos,proto3" json:"ttl_nanos,omitempty"`
 	// The time until the leader deadline. Set only in reads that the leader answers.
 	LeaseLeftNanos *uint64 `protobuf:"varint,7,opt,name=lease_left_nanos,json=leaseLeftNanos,proto3,oneof" json:"lease_left_nanos,omitempty"`
-	// The user who took the lock, such as "uid:1000@web-1". Older agents leave it empty.
+	// The user who took the lock, such as "uid:1000@web-1".
 	Identity string `protobuf:"bytes,8,opt,name=identity,proto3" json:"identity,omitempty"`
 	// The number of holders.
 	Holders uint64 `protobuf:"varint,9,opt,name=holders,proto3" json:"holders,omitempty"`
@@ -3584,12 +3565,12 @@ type LockHolder struct {
 	LeaseLeftNanos *uint64 `protobuf:"varint,5,opt,name=lease_left_nanos,json=leaseLeftNanos,proto3,oneof" json:"lease_left_nanos,omitempty"`
 	// How long the holder has had the lock, or 0 if it got the lock before this leadership.
 	HeldNanos uint64 `protobuf:"varint,6,opt,name=held_nanos,json=heldNanos,proto3" json:"held_nanos,omitempty"`
-	// The user who took the lock, as in LockInfo. Up to 0.3.0, only reads with upkeep have it.
+	// The user who took the lock, as in LockInfo.
 	Identity string `protobuf:"bytes,7,opt,name=identity,proto3" json:"identity,omitempty"`
-	// As in raftlock.v1.Holder. Up to 0.4.0, both are 0.
+	// As in raftlock.v1.Holder.
 	HeldAtLeastNanos uint64 `protobuf:"varint,8,opt,name=held_at_least_nanos,json=heldAtLeastNanos,proto3" json:"held_at_least_nanos,omitempty"`
 	Pid              int32  `protobuf:"varint,9,opt,name=pid,proto3" json:"pid,omitempty"`
-	// As in raftlock.v1.Holder. Up to 0.13.0, it is 0.
+	// As in raftlock.v1.Holder.
 	Permits       uint32 `protobuf:"varint,10,opt,name=permits,proto3" json:"permits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4373,8 +4354,7 @@ type RecoveryAnswer struct {
 	// may still rely on a lock, if that is longer.
 	LongestTtlNanos uint64 `protobuf:"varint,9,opt,name=longest_ttl_nanos,json=longestTtlNanos,proto3" json:"longest_ttl_nanos,omitempty"`
 	// The agent is creating a new cluster, or waiting to start it. If several agents do so at the
-	// same time, only one may continue. Release 0.1.0 does not know this field, and cannot make a new
-	// cluster.
+	// same time, only one may continue.
 	Begins        bool `protobuf:"varint,10,opt,name=begins,proto3" json:"begins,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4488,8 +4468,7 @@ type Term struct {
 	// is set, whether its vote counts for a candidate whose log ends there.
 	Election  bool    `protobuf:"varint,1,opt,name=election,proto3" json:"election,omitempty"`
 	Candidate *LogEnd `protobuf:"bytes,3,opt,name=candidate,proto3" json:"candidate,omitempty"`
-	// The candidate's configuration: server_id, address and voter. Agents up to release 0.6.0 neither
-	// send nor read it.
+	// The candidate's configuration: server_id, address and voter.
 	CandidateMembers []*RaftServer `protobuf:"bytes,5,rep,name=candidate_members,json=candidateMembers,proto3" json:"candidate_members,omitempty"`
 	// Set if both agents have the same Raft server id, because a data directory was copied. This
 	// tells each of them about the other.
@@ -4632,7 +4611,7 @@ type Members struct {
 	// Also list the links of this tenant.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Only the servers' states and the size of the state are wanted, so that the answer costs the same for
-	// any number of agents. Agents up to release 0.11.0 answer in full.
+	// any number of agents.
 	Brief         bool `protobuf:"varint,2,opt,name=brief,proto3" json:"brief,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4940,7 +4919,7 @@ type RaftServer struct {
 	Slow   bool    `protobuf:"varint,14,opt,name=slow,proto3" json:"slow,omitempty"`
 	// Its agent has --prefer-leader.
 	PreferLeader bool `protobuf:"varint,15,opt,name=prefer_leader,json=preferLeader,proto3" json:"prefer_leader,omitempty"`
-	// As in Beat. Leaders up to release 0.4.0 set neither this field nor the next three.
+	// As in Beat.
 	Unverified bool `protobuf:"varint,30,opt,name=unverified,proto3" json:"unverified,omitempty"`
 	// How many entries it has yet to store or apply, or 0 unless it lags.
 	Behind uint64 `protobuf:"varint,31,opt,name=behind,proto3" json:"behind,omitempty"`
@@ -4948,8 +4927,7 @@ type RaftServer struct {
 	NoRoom bool `protobuf:"varint,32,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"`
 	// It is in contact with the leader, but not with most of the other followers.
 	CutOff bool `protobuf:"varint,33,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
-	// The answering leader finds that its disk would delay a failover. Leaders up to release
-	// 0.5.0 leave it unset.
+	// The answering leader finds that its disk would delay a failover.
 	SlowWrites *bool `protobuf:"varint,34,opt,name=slow_writes,json=slowWrites,proto3,oneof" json:"slow_writes,omitempty"`
 	// As in HelloServer, if the answering leader has had a link to its agent.
 	Machine       string `protobuf:"bytes,35,opt,name=machine,proto3" json:"machine,omitempty"`
@@ -5149,7 +5127,7 @@ type Answer struct {
 	//	*Answer_Order
 	//	*Answer_Recovery
 	Answer isAnswer_Answer `protobuf_oneof:"answer"`
-	// The incarnation of the answering agent. Older agents send 0.
+	// The incarnation of the answering agent.
 	Incarnation   uint64 `protobuf:"varint,8,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5330,22 +5308,19 @@ type TermAnswer struct {
 	Memory Memory `protobuf:"varint,7,opt,name=memory,proto3,enum=raftlock.link.v1.Memory" json:"memory,omitempty"`
 	// Where this server's log ends. Answers Term.election.
 	LogEnd *LogEnd `protobuf:"bytes,8,opt,name=log_end,json=logEnd,proto3" json:"log_end,omitempty"`
-	// The member does not vote, so it does not count for a majority. Older agents leave it unset, and
-	// are voters.
+	// The member does not vote, so it does not count for a majority.
 	Standby bool `protobuf:"varint,9,opt,name=standby,proto3" json:"standby,omitempty"`
 	// Answers Term.election: the term, if the member has heard nothing from a leader for a heartbeat
-	// timeout, or has just found that the leader's process is gone. Otherwise 0. Older agents always
-	// send 0.
+	// timeout, or has just found that the leader's process is gone. Otherwise 0.
 	SilentIn uint64 `protobuf:"varint,10,opt,name=silent_in,json=silentIn,proto3" json:"silent_in,omitempty"`
 	// Answers Term.connect: the server ids of the voters whose hosts accept no connection.
 	Unreachable []string `protobuf:"bytes,11,rep,name=unreachable,proto3" json:"unreachable,omitempty"`
 	// Answers Term.election: the member is storing a vote, or is a candidate that waits for a slow one.
-	// Agents up to 0.10.0 leave it unset.
 	Electing bool `protobuf:"varint,12,opt,name=electing,proto3" json:"electing,omitempty"`
-	// Answers Term.election: how long the member's latest test write took, or has taken so far. Agents
-	// up to 0.10.0 send 0.
+	// Answers Term.election: how long the member's latest test write took, or has taken so far.
+	// 0 if it has made none yet.
 	DiskDelayNanos uint64 `protobuf:"varint,13,opt,name=disk_delay_nanos,json=diskDelayNanos,proto3" json:"disk_delay_nanos,omitempty"`
-	// Set if the member would relay a connection to the leader. Agents up to 0.10.0 leave it unset.
+	// Set if the member would relay a connection to the leader.
 	Relay         *RelayOffer `protobuf:"bytes,14,opt,name=relay,proto3" json:"relay,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6043,9 +6018,9 @@ type FoundingAnswer struct {
 	MemberOf   string `protobuf:"bytes,4,opt,name=member_of,json=memberOf,proto3" json:"member_of,omitempty"`
 	// The answer to Inquire.
 	Standing FoundingAnswer_Standing `protobuf:"varint,5,opt,name=standing,proto3,enum=raftlock.link.v1.FoundingAnswer_Standing" json:"standing,omitempty"`
-	// If ok is false: a human-readable reason. Older agents leave it empty.
+	// If ok is false: a human-readable reason.
 	Reason string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
-	// If ok is false: the agent has understood Promise.ordered. Agents up to 0.14.0 ignore that field.
+	// If ok is false: always true. Without it, the previous release advises upgrading this agent.
 	KnowsOrders   bool `protobuf:"varint,7,opt,name=knows_orders,json=knowsOrders,proto3" json:"knows_orders,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6254,14 +6229,13 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\vtenant_port\x18\n" +
 	" \x01(\v2\x1c.raftlock.link.v1.TenantPortR\n" +
 	"tenantPortB\x12\n" +
-	"\x10_state_max_bytes\"\xb4\x01\n" +
+	"\x10_state_max_bytes\"\xa9\x01\n" +
 	"\n" +
 	"TenantPort\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x10\n" +
-	"\x03pin\x18\x02 \x01(\tR\x03pin\x12\x18\n" +
-	"\aproblem\x18\x03 \x01(\tR\aproblem\x12;\n" +
+	"\x03pin\x18\x02 \x01(\tR\x03pin\x12;\n" +
 	"\bproblems\x18\x04 \x03(\v2\x1f.raftlock.link.v1.TenantProblemR\bproblems\x12%\n" +
-	"\x0eentries_digest\x18\x05 \x01(\tR\rentriesDigest\"M\n" +
+	"\x0eentries_digest\x18\x05 \x01(\tR\rentriesDigestJ\x04\b\x03\x10\x04R\aproblem\"M\n" +
 	"\rTenantProblem\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +

@@ -54,7 +54,7 @@ type Member struct {
 	Forwarder bool
 	// Expect is the agent's --expect, or 0 if unknown. It is used only in messages.
 	Expect int
-	// NoRaft: the agent says that it runs no Raft server now. Agents of 0.2.0 never say so.
+	// NoRaft: the agent says that it runs no Raft server now.
 	NoRaft bool
 	// Dead: gossip does not reach the agent any more.
 	Dead bool

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -267,10 +268,8 @@ func refusal(r reply) string {
 		return "knows cluster " + r.answer.GetMemberOf()
 	case r.answer.GetPromisedTo() != "":
 		return "promised to " + r.answer.GetFounder() + ", list " + r.answer.GetPromisedTo()
-	case r.answer.GetReason() != "":
-		return fmt.Sprintf("%.*s", reasonLengthMax, r.answer.GetReason())
 	}
-	return "it may not vote, or has another --expect or --initial" // agents before 0.9.0 do not say which
+	return fmt.Sprintf("%.*s", reasonLengthMax, cmp.Or(r.answer.GetReason(), "it gives no reason"))
 }
 
 // keepOrAbandon retries or abandons a bootstrap attempt after a round in which not all

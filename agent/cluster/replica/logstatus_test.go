@@ -22,7 +22,7 @@ func (n answersLogStatus) Ask(context.Context, string, *linkpb.Question) (*linkp
 // A vote counts only where this program knows what the voter says of its log.
 func TestLogStatusOfAVoter(t *testing.T) {
 	for said, want := range map[linkpb.Memory]consensus.LogStatus{
-		linkpb.Memory_MEMORY_WHOLE:      consensus.LogVerified, // also of programs that say nothing
+		linkpb.Memory_MEMORY_WHOLE:      consensus.LogVerified,
 		linkpb.Memory_MEMORY_DOUBTED:    consensus.LogSuspect,
 		linkpb.Memory_MEMORY_BEST_KNOWN: consensus.LogBestKnown,
 		99:                              consensus.LogUnknown, // of a later program

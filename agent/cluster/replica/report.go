@@ -7,7 +7,7 @@ import (
 
 // standing is what the leaders have said about this server's lag since its start.
 type standing struct {
-	// behind is that of the last linkpb.BeatAnswer: nil if there is none, or if an older leader sent it.
+	// behind is that of the last linkpb.BeatAnswer: nil if there is none.
 	behind   *uint64
 	caughtUp bool
 }
@@ -67,7 +67,7 @@ func (s *Server) Behind() uint64 {
 const behindMax = 1000
 
 // behind returns how many entries a server lacks, or 0 if they may all be on their way. It is for
-// where no time is known: under an older leader, and for a choice among voters that are otherwise equal.
+// where no time is known: before the leader's first verdict, and for a choice among voters that are otherwise equal.
 func behind(leader, self uint64) uint64 {
 	if leader <= self+behindMax {
 		return 0

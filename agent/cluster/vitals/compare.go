@@ -8,7 +8,7 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// This file compares the members' reports. A member without one (a silent one, or one of 0.3.0) is
+// This file compares the members' reports. A member without one (a silent or starting one) is
 // neither slow nor faster than another, and has room for any state.
 
 const (

@@ -45,7 +45,7 @@ func voter(delay time.Duration, room uint64) *linkpb.RaftServer {
 
 func TestCompare(t *testing.T) {
 	const ms = time.Millisecond
-	old, silent, standby := &linkpb.RaftServer{Voter: true}, voter(ms, 900), voter(ms, 900)
+	unreported, silent, standby := &linkpb.RaftServer{Voter: true}, voter(ms, 900), voter(ms, 900)
 	silent.Silent, standby.Voter = true, false
 	for name, c := range map[string]struct {
 		servers  []*linkpb.RaftServer // the first one is judged
@@ -56,10 +56,10 @@ func TestCompare(t *testing.T) {
 		"one is slow":           {[]*linkpb.RaftServer{voter(101*ms, 1), voter(20*ms, 2), voter(ms, 3)}, 2, true, 2},
 		"not five times":        {[]*linkpb.RaftServer{voter(101*ms, 3), voter(21*ms, 2), voter(ms, 1)}, 0, false, 2},
 		"all are very slow":     {[]*linkpb.RaftServer{voter(501*ms, 1), voter(501*ms, 1), voter(501*ms, 1)}, 0, true, 1},
-		"a voter of 0.3.0":      {[]*linkpb.RaftServer{voter(200*ms, 1), voter(ms, 5), old}, 0, false, 5},
+		"no report yet":         {[]*linkpb.RaftServer{voter(200*ms, 1), voter(ms, 5), unreported}, 0, false, 5},
 		"a silent voter":        {[]*linkpb.RaftServer{voter(200*ms, 1), voter(ms, 5), silent}, 0, false, 1},
 		"a standby":             {[]*linkpb.RaftServer{voter(200*ms, 1), standby}, 0, false, 1},
-		"nobody reports a disk": {[]*linkpb.RaftServer{old}, 0, false, Unlimited},
+		"nobody reports a disk": {[]*linkpb.RaftServer{unreported}, 0, false, Unlimited},
 	} {
 		faster, slow, stateMax := len(Faster(c.servers, c.servers[0])), Judge(c.servers, c.servers[0], 0, Verdict{}).Slow, StateMax(c.servers)
 		if faster != c.faster || slow != c.slow || stateMax != c.stateMax {
