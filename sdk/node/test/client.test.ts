@@ -120,7 +120,7 @@ test('errors name the cause', async () => {
   await assert.rejects(client.connect(300), { reason: 'TIMEOUT', message: /^no session in 300 ms: .*ENOENT/ });
   const old = net.createServer((peer) => peer.end('HTTP/1.1 400 Bad Request\r\n').on('error', () => {}));
   old.listen(socket).unref();
-  await assert.rejects(client.lock('a', PATIENT), { reason: 'UNSUPPORTED', message: /0\.3\.0 or later/ });
+  await assert.rejects(client.lock('a', PATIENT), { reason: 'UNSUPPORTED', message: /not a RaftLock agent/ });
   old.close();
 });
 
