@@ -34,6 +34,8 @@ func appendHeader(b []byte, h *header) []byte {
 	b = appendUvarints(b, h.index, h.term, uint64(h.version), h.token, h.order, h.attachments)
 	b = appendString(b, h.clusterID)
 	switch {
+	case h.version >= command.VersionSafeDefaults:
+		b = appendUvarints(b, uint64(h.voters), h.ticks, h.allRenewedAt) // see formatSafeDefaults
 	case h.ticks != 0:
 		b = appendUvarints(b, uint64(h.voters), h.ticks, h.allRenewedAt) // see formatTicks
 	case h.voters != 0:
@@ -197,7 +199,7 @@ func (d *decoder) header(format int) header {
 	h.token, h.order, h.attachments = d.uvarint(), d.uvarint(), d.uvarint()
 	h.clusterID = d.string()
 	switch {
-	case format == formatTicks:
+	case format == formatTicks, format == formatSafeDefaults:
 		h.voters, h.ticks, h.allRenewedAt = uint32(d.uvarint()), d.uvarint(), d.uvarint()
 	case format == formatLong:
 		h.voters, h.ticks, h.allRenewedAt = uint32(d.optional()), d.optional(), d.optional()

@@ -313,7 +313,7 @@ func TestSnapshotFormat(t *testing.T) {
 // that RaftLock did not write.
 func TestRestoreNamesTheCause(t *testing.T) {
 	for text, want := range map[string]string{
-		"raftlock fsm 6\nwith something new":  "later version",
+		"raftlock fsm 7\nwith something new":  "later version",
 		"raftlock fsm 10\nwith something new": "later version",
 		"-- PostgreSQL database dump":         "did not write",
 		"":                                    "ended early",

@@ -10,7 +10,7 @@ const (
 	VersionFirst = 1
 	// VersionNewest is the highest cluster version that this program knows: it can apply
 	// every kind of command that this version allows.
-	VersionNewest = 4
+	VersionNewest = 5
 	// VersionTicks is the first cluster version that has Tick.
 	VersionTicks = 3
 	// VersionLongMinimum is the first cluster version in which a minimum time can be changed, or be
@@ -20,6 +20,9 @@ const (
 	VersionKeptUser = 4
 	// VersionTenants is the first version that accepts tenants.
 	VersionTenants = 4
+	// VersionSafeDefaults is the first version in which a plain owner has one acquire at a time, the
+	// smallest number of permits limits a lock's holders, and tokens follow the clock.
+	VersionSafeDefaults = 5
 
 	// EntryCommandsMax and EntryBytesMax limit one log entry. The state machine skips a larger
 	// entry.
