@@ -72,7 +72,7 @@ type Options struct {
 	Expect int
 	// Initial names the agents that bootstrap a new cluster. If it is empty, any agents may.
 	Initial []string
-	// JoinOnly keeps this agent from taking part in founding a cluster.
+	// JoinOnly: this agent takes part in founding a cluster only on an administrator's order.
 	JoinOnly bool
 	// Role is RoleAuto, RoleForwarder or RoleTenant.
 	Role string
@@ -184,7 +184,7 @@ func DefaultOptions() Options {
 	return Options{
 		Name: name, DataDir: "/var/lib/raftlock", Socket: "/run/raftlock.sock", AdminSocket: "/run/raftlock-admin.sock",
 		Bind: "127.0.0.1", GossipPort: gossip.DefaultConfig().Port, PeerPort: 7950,
-		Expect: 5, Role: RoleAuto, ReplaceAfter: Delay(10 * time.Minute),
+		Expect: 5, JoinOnly: true, Role: RoleAuto, ReplaceAfter: Delay(10 * time.Minute),
 		LimitRate: limit.RateDefault, LimitBurst: limit.BurstDefault, LimitConcurrent: limit.ConcurrentDefault,
 		ElectionTimeout: time.Second, HeartbeatInterval: 75 * time.Millisecond, SnapshotInterval: 2 * time.Minute,
 	}
@@ -194,7 +194,7 @@ func DefaultOptions() Options {
 // under dir.
 func DevOptions(dir string) Options {
 	o := DefaultOptions()
-	o.Dev, o.Expect = true, 1
+	o.Dev, o.Expect, o.JoinOnly = true, 1, false
 	o.GossipPort, o.PeerPort = 0, 0 // random ports, so that no other agent finds this one
 	o.DataDir = filepath.Join(dir, "data")
 	o.Socket, o.AdminSocket = filepath.Join(dir, "raftlock.sock"), filepath.Join(dir, "admin.sock")

@@ -37,7 +37,7 @@ func raftLock(name, path string) system {
 	return system{name, path, func(c *cluster, i int) []string {
 		return append([]string{
 			"--name", agentName(i), "--expect", fmt.Sprint(voters), "--initial", "n0,n1,n2,n3,n4", "--key-file", c.keyFile,
-			"--bind", c.address(i), "--join", c.address(0), "--join", c.address(1),
+			"--bind", c.address(i), "--join", c.address(0), "--join", c.address(1), "--join-only=false",
 		}, c.localArgs(i)...)
 	}, regexp.MustCompile(`msg=linked|msg="connected to leader"`), regexp.MustCompile(`msg=leading|msg="serving as leader"|msg="agent failed"`), 0, ""}
 }

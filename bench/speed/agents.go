@@ -69,7 +69,7 @@ func startAgent(c *children, o agentOptions, i int) (*server, error) {
 	}
 	socket, host := filepath.Join(c.dir, name+".sock"), o.host(i)
 	p, err := c.start(name, startOptions{path: o.sidecar, namespace: host.namespace, args: slices.Concat([]string{
-		"--name", name, "--role", role, "--expect", fmt.Sprint(o.voters), "--initial", initial(o.prefix, o.voters),
+		"--name", name, "--role", role, "--expect", fmt.Sprint(o.voters), "--initial", initial(o.prefix, o.voters), "--join-only=false",
 		"--data-dir", filepath.Join(c.dir, name),
 		"--socket", socket, "--admin-socket", adminSocket(socket),
 		"--bind", host.address, "--join", o.host(0).address, "--join", o.host(1).address,

@@ -7,8 +7,9 @@
 #
 # With "-f deploy/docker/compose.yaml", these commands act on the same containers and volumes.
 #
-# Not for production as it is: five voters of one machine fail together, and the agents
-# have no key. Any program on the network "peers" can take every lock, so keep it internal.
+# Not for production as it is: five voters of one machine fail together, found a new cluster
+# whenever their volumes are empty, and have no key.
+# Any program on the network "peers" can take every lock, so keep it internal.
 # Between machines, give all agents the same key (docs/security.md).
 name: raftlock
 
@@ -24,6 +25,7 @@ x-agent: &agent
 
 x-environment: &environment
   RAFTLOCK_INSECURE_PLAINTEXT: "true"
+  RAFTLOCK_JOIN_ONLY: "false"
   RAFTLOCK_EXPECT: "5"
   RAFTLOCK_JOIN: 10.89.7.11,10.89.7.12,10.89.7.13,10.89.7.14,10.89.7.15
 

@@ -129,7 +129,7 @@ func (c *Cluster) addHost(ctx context.Context, address string, more ...string) (
 	// The ports are not the default ones, on which an installed agent may listen.
 	flags := []string{
 		"--bind", address, "--gossip-port", "17946", "--peer-port", "17950", "--join", strings.Join(c.Addresses, ","),
-		"--expect", strconv.Itoa(c.config.Voters), "--initial", strings.Join(c.voters, ","),
+		"--expect", strconv.Itoa(c.config.Voters), "--initial", strings.Join(c.voters, ","), "--join-only=false",
 	}
 	if c.config.Dev {
 		flags = []string{"--dev", "--dev-dir", c.Dir}

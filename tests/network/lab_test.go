@@ -110,7 +110,7 @@ func (h *host) plug() { h.lab.hub.sh("ip link set %s master lan", h.name) }
 // install gives the host an agent that has the lab's key and binds to the host's address. flags can override both.
 func (h *host) install(flags ...string) {
 	var err error
-	h.agent, err = h.lab.agents.Define(h.name, slices.Concat([]string{"--bind", h.address, "--key-file", filepath.Join(h.lab.agents.Dir, "cluster.key")}, flags)...)
+	h.agent, err = h.lab.agents.Define(h.name, slices.Concat([]string{"--join-only=false", "--bind", h.address, "--key-file", filepath.Join(h.lab.agents.Dir, "cluster.key")}, flags)...)
 	must(h.lab.t, err)
 	h.agent.Launcher = h.launcher()
 }

@@ -92,6 +92,9 @@ func newCluster(t testing.TB, p plan) *cluster {
 	return c
 }
 
+// foundsUnasked lets the agents of a test found their cluster without raftlock admin init.
+const foundsUnasked = "--join-only=false"
+
 func makeCluster(t testing.TB, p plan) *cluster {
 	t.Helper()
 	number := clusters.Add(1)
@@ -111,7 +114,7 @@ func makeCluster(t testing.TB, p plan) *cluster {
 		a.args = []string{
 			"--name", a.name, "--data-dir", filepath.Join(a.dir, "data"),
 			"--socket", a.socket, "--admin-socket", a.adminSocket(),
-			"--bind", address(i), "--expect", fmt.Sprint(p.expect), "--log-level", "info",
+			"--bind", address(i), "--expect", fmt.Sprint(p.expect), "--log-level", "info", foundsUnasked,
 		}
 		for j := range p.agents {
 			a.args = append(a.args, "--join", address(j))

@@ -21,7 +21,7 @@ func (a *agent) returnsEmpty() {
 }
 
 // A sole voter, which joins nobody itself, is back without its data before gossip has missed it. It follows
-// recover.md from its first status to a lock with a higher token, and then loses its data again with --join-only.
+// recover.md from its first status to a lock with a higher token, and then loses its data again, with default settings.
 // This time no agent survives, so it follows those steps too.
 func TestEveryDiskIsLost(t *testing.T) {
 	needs.Long(t)
@@ -58,11 +58,11 @@ func TestEveryDiskIsLost(t *testing.T) {
 
 	token = voter.plainly("last", "second")
 	survivor.proc.kill()
-	voter.news = []string{"--join-only"}
+	voter.waitsForInit()
 	voter.returnsEmpty()
 	pass(5 * time.Second) // longer than a founding takes
 	if st, err := voter.status(); err != nil || st.ClusterID != "" || !strings.Contains(st.Doing, "raftlock admin init") {
-		t.Errorf("alone with --join-only, the voter has the cluster %q, and says %q: %v", st.ClusterID, st.Doing, err)
+		t.Errorf("alone, the voter has the cluster %q, and says %q: %v", st.ClusterID, st.Doing, err)
 	}
 	voter.administers(0, nil, "init", "--yes")
 	backup := filepath.Join(t.TempDir(), "locks.snap")

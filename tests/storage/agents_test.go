@@ -48,7 +48,7 @@ const absent = "absent-host"
 
 func newSubject(t *testing.T, c *devagent.Cluster, flags ...string) *subject {
 	m, err := c.Define("subject", slices.Concat([]string{
-		"--bind", devagent.OwnAddress(), "--gossip-port", "17946", "--peer-port", "17950", "--expect", "1",
+		"--bind", devagent.OwnAddress(), "--gossip-port", "17946", "--peer-port", "17950", "--expect", "1", "--join-only=false",
 		"--heartbeat-interval", "10ms", "--election-timeout", "100ms",
 	}, flags)...)
 	must(t, err)

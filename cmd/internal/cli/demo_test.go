@@ -32,6 +32,7 @@ func fakeSidecar() int {
 	for _, other := range []string{"data-dir", "admin-socket", "bind", "advertise", "gossip-port", "peer-port", "join", "expect", "http", "log-format", "log-level"} {
 		f.String(other, "", "")
 	}
+	f.Bool("join-only", true, "")
 	fails, deaf := f.Bool("fake-fails", false, ""), f.Bool("fake-deaf", false, "")
 	if err := f.Parse(os.Args[1:]); err != nil {
 		return 2

@@ -215,7 +215,7 @@ func (p plan) describe(dir, sidecar string, m member, extra []string) Agent {
 	a.Command = []string{sidecar, "--name", m.name, "--data-dir", filepath.Join(dir, m.name+".data"),
 		"--socket", a.Socket, "--admin-socket", a.Admin, "--bind", m.host,
 		"--gossip-port", strconv.Itoa(gossipPort), "--peer-port", strconv.Itoa(peerPort), "--http", a.HTTP,
-		"--expect", strconv.Itoa(p.Voters), "--role", m.role, "--log-format", "json", "--log-level", "info"}
+		"--expect", strconv.Itoa(p.Voters), "--join-only=false", "--role", m.role, "--log-format", "json", "--log-level", "info"}
 	if p.Relayed {
 		a.Command = append(a.Command, "--advertise", m.known)
 	}

@@ -92,7 +92,10 @@ Exit status: 0 stopped by a signal; 1 failure; 64 usage error.`,
 
   # One of five voters. All hosts have the same key file:
   raftlock-sidecar --name a --bind 10.0.0.1 --key-file /etc/raftlock/cluster.key \
-      --join 10.0.0.2 --join 10.0.0.3 --expect 5`,
+      --join 10.0.0.2 --join 10.0.0.3 --expect 5
+
+  # When all five run for the first time, on one of them:
+  raftlock admin init`,
 		Args:          noArguments,
 		Version:       versionText(),
 		SilenceUsage:  true,
@@ -168,7 +171,7 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.Var(&words{to: &o.Join}, "join", "agents to join, as host[:port] (default port: --gossip-port, or 7953 for a tenant); retried forever")
 	s.IntVar(&o.Expect, "expect", o.Expect, "initial number of voters: 1, 3 or 5; the same on every agent")
 	s.Var(&words{to: &o.Initial}, "initial", "names of the initial voters; the same on every agent (default: any)")
-	s.BoolVar(&o.JoinOnly, "join-only", o.JoinOnly, "join a cluster, and found one only when raftlock admin init says so; set it on every agent in production")
+	s.BoolVar(&o.JoinOnly, "join-only", o.JoinOnly, "found a cluster only when raftlock admin init says so; false is for throwaway clusters")
 	s.StringVar(&o.Role, "role", o.Role, "auto (may become a voter), forwarder (never votes) or tenant (not trusted: no key, no gossip)")
 	s.StringVar(&o.TokenFile, "token-file", o.TokenFile, "for --role tenant: file with the tenant's login token, read at each connect")
 	s.Var(&words{to: &o.ServerPins}, "server-pin", "for --role tenant: the servers' certificates, each as sha256:HEX")
@@ -293,6 +296,7 @@ func (f *flags) applyDev(s *pflag.FlagSet) error {
 	for name, value := range map[string]string{
 		"data-dir": dev.DataDir, "socket": dev.Socket, "admin-socket": dev.AdminSocket, "expect": strconv.Itoa(dev.Expect),
 		"gossip-port": strconv.Itoa(dev.GossipPort), "peer-port": strconv.Itoa(dev.PeerPort),
+		"join-only": strconv.FormatBool(dev.JoinOnly),
 		"log-level": "warn", // so that logs do not scroll the usage hints away
 	} {
 		if flag := s.Lookup(name); !flag.Changed || f.isForClients(name) {

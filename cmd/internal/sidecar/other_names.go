@@ -28,7 +28,7 @@ var otherNames = []struct{ ours, takes, theirs string }{
 		"peer peers raft-peers cluster members nodes servers seeds join-addr retry-join initial-cluster"},
 	{"expect", "the initial number of voters: 1, 3 or 5",
 		"bootstrap bootstrap-expect raft-bootstrap cluster-size replicas voters"},
-	{"join-only", "true from the first start on; raftlock admin init then founds the cluster",
+	{"join-only", "leave it true, and found the cluster with raftlock admin init",
 		"initial-cluster-state"},
 	{"data-dir", "the directory for the agent's state",
 		"dir raft-dir raft-data-dir wal-dir store storage"},
