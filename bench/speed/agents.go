@@ -50,6 +50,8 @@ func startAgents(ctx context.Context, c *children, o agentOptions) (*cluster, er
 			return nil, err
 		}
 		o.flags = append(slices.Clone(o.flags), "--key-file", keyFile)
+	} else {
+		o.flags = append(slices.Clone(o.flags), "--insecure-plaintext")
 	}
 	a := &cluster{name: o.name, voters: o.voters, place: atForwarder}
 	for i := range o.voters + 1 {

@@ -74,7 +74,7 @@ func measureMainRegion(ctx context.Context, dir string, p programs, opt options,
 	children := &children{dir: dir}
 	defer children.stop()
 	c, err := startAgents(ctx, children, agentOptions{
-		name: "regions", sidecar: p.sidecar, voters: votersDefault, prefix: "r-", flags: []string{"--insecure-plaintext"},
+		name: "regions", sidecar: p.sidecar, voters: votersDefault, prefix: "r-",
 		host: func(i int) agentHost {
 			switch {
 			case i < mainVoters:

@@ -89,9 +89,14 @@ func (c *Cluster) writeFiles() (err error) {
 		if err == nil {
 			err = c.Tenants.Set(c.config.Tenants)
 		}
+	} else {
+		err = os.WriteFile(c.KeyFile(), []byte(newKey()), 0o600)
 	}
 	return errors.Join(err, os.WriteFile(c.policyFile(), []byte(c.config.Policy), 0o600))
 }
+
+// KeyFile returns the path of the cluster's key. Agents of Add and Define need it to join.
+func (c *Cluster) KeyFile() string { return filepath.Join(c.Dir, keyFileName) }
 
 func (c *Cluster) policyFile() string { return filepath.Join(c.Dir, "policy.yaml") }
 
@@ -129,7 +134,7 @@ func (c *Cluster) addHost(ctx context.Context, address string, more ...string) (
 	// The ports are not the default ones, on which an installed agent may listen.
 	flags := []string{
 		"--bind", address, "--gossip-port", "17946", "--peer-port", "17950", "--join", strings.Join(c.Addresses, ","),
-		"--expect", strconv.Itoa(c.config.Voters), "--initial", strings.Join(c.voters, ","), "--join-only=false",
+		"--expect", strconv.Itoa(c.config.Voters), "--initial", strings.Join(c.voters, ","), "--key-file", c.KeyFile(), "--join-only=false",
 	}
 	if c.config.Dev {
 		flags = []string{"--dev", "--dev-dir", c.Dir}

@@ -5,12 +5,9 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
-	"encoding/base64"
-	"encoding/binary"
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math/big"
 	"os"
 	"path/filepath"
@@ -42,7 +39,7 @@ func NewTenants(dir string) (Tenants, error) {
 	return t, errors.Join(err,
 		t.write("tenants.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}))),
 		t.write("tenants.key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))),
-		t.write("cluster.key", "rlk1:"+base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(public, crc32.ChecksumIEEE(public)))),
+		t.write(keyFileName, newKey()),
 		t.Set(Shop()),
 	)
 }
@@ -69,7 +66,7 @@ func (t Tenants) path(name string) string { return filepath.Join(t.dir, name) }
 // ServerFlags open the tenants' port of a server at an IP address.
 func (t Tenants) ServerFlags(address string) []string {
 	return []string{
-		"--key-file", t.path("cluster.key"), "--tenants-file", t.path("tenants.yaml"), "--tenants-listen", address + TenantsPort,
+		"--key-file", t.path(keyFileName), "--tenants-file", t.path("tenants.yaml"), "--tenants-listen", address + TenantsPort,
 		"--tenants-cert", t.path("tenants.crt"), "--tenants-key", t.path("tenants.key"),
 	}
 }

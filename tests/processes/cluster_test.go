@@ -72,7 +72,7 @@ type plan struct {
 	agents, expect int
 	// forwarders is how many of the agents never vote. They are the last ones.
 	forwarders int
-	// apart gives each agent a network namespace of its own.
+	// apart gives each agent a network namespace of its own. Such agents use plaintext, and others a key.
 	apart bool
 }
 
@@ -100,6 +100,8 @@ func makeCluster(t testing.TB, p plan) *cluster {
 	number := clusters.Add(1)
 	c := &cluster{t: t, dir: runPath(fmt.Sprintf("c%d", number))}
 	must(t, os.MkdirAll(c.dir, 0o700))
+	keyFile := filepath.Join(c.dir, "cluster.key")
+	must(t, os.WriteFile(keyFile, []byte(newKeyLine(t)), 0o600))
 	threads := slices.Repeat([]*thread{home}, p.agents)
 	address := func(i int) string { return fmt.Sprintf("127.%d.0.%d", number, i+1) }
 	if p.apart {
@@ -116,11 +118,13 @@ func makeCluster(t testing.TB, p plan) *cluster {
 			"--socket", a.socket, "--admin-socket", a.adminSocket(),
 			"--bind", address(i), "--expect", fmt.Sprint(p.expect), "--log-level", "info", foundsUnasked,
 		}
-		for j := range p.agents {
-			a.args = append(a.args, "--join", address(j))
-		}
 		if p.apart {
 			a.args = append(a.args, "--insecure-plaintext")
+		} else {
+			a.args = append(a.args, "--key-file", keyFile)
+		}
+		for j := range p.agents {
+			a.args = append(a.args, "--join", address(j))
 		}
 		if i >= p.agents-p.forwarders {
 			a.args = append(a.args, "--role", "forwarder")

@@ -99,7 +99,7 @@ func busyVoter(t *testing.T) *subject {
 func forwarder(t *testing.T) *subject {
 	c := devagent.StartCluster(t, devagent.Config{Bin: bin, Voters: 1})
 	acquire(t, c.Hosts[0].Client, "kept")
-	flags := []string{"--role", "forwarder", "--join", c.Addresses[0]}
+	flags := []string{"--role", "forwarder", "--join", c.Addresses[0], "--key-file", c.KeyFile()}
 	other, err := c.Add(t.Context(), absent, append([]string{"--bind", devagent.OwnAddress(), "--gossip-port", "17946", "--peer-port", "17950", "--expect", "1"}, flags...)...)
 	must(t, err)
 	s := newSubject(t, c, flags...)
