@@ -27,9 +27,13 @@ const fakeSidecarName = "raftlock-sidecar"
 // fakeSidecar runs this binary in place of the agent. It serves a socket and reports that
 // n1 leads. It accepts the flags that a demo gives to the real agent.
 func fakeSidecar() int {
+	if slices.Equal(os.Args[1:], []string{"key", "new"}) {
+		fmt.Println("a key")
+		return 0
+	}
 	f := flag.NewFlagSet(fakeSidecarName, flag.ContinueOnError)
 	name, socket, role := f.String("name", "", ""), f.String("socket", "", ""), f.String("role", "", "")
-	for _, other := range []string{"data-dir", "admin-socket", "bind", "advertise", "gossip-port", "peer-port", "join", "expect", "http", "log-format", "log-level"} {
+	for _, other := range []string{"data-dir", "admin-socket", "key-file", "bind", "advertise", "gossip-port", "peer-port", "join", "expect", "http", "log-format", "log-level"} {
 		f.String(other, "", "")
 	}
 	f.Bool("join-only", true, "")

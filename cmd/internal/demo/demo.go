@@ -138,6 +138,9 @@ func Run(ctx context.Context, cfg Config, hurry <-chan struct{}) (err error) {
 		return err
 	}
 	defer reserved.Close()
+	if err := makeKey(dir, cfg.Sidecar); err != nil {
+		return err
+	}
 	c.plan = p
 	return c.run(ctx, hurry)
 }

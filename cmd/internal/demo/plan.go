@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -43,7 +44,11 @@ type plan struct {
 	Relayed bool `json:"relayed,omitempty"`
 }
 
-const planFile = "demo.json"
+// The files in the cluster's directory.
+const (
+	planFile = "demo.json"
+	keyFile  = "cluster.key"
+)
 
 // member is one agent of a plan.
 type member struct {
@@ -117,6 +122,19 @@ func reusePlan(file string, text []byte, want plan) (plan, net.Listener, error) 
 			filepath.Dir(file), err)
 	}
 	return p, reserved, nil
+}
+
+// makeKey writes the cluster's key, unless the directory has one.
+func makeKey(dir, sidecar string) error {
+	path := filepath.Join(dir, keyFile)
+	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	key, err := exec.Command(sidecar, "key", "new").Output()
+	if err != nil {
+		return fmt.Errorf("make the cluster's key with %s: %w; name the agent's executable with --sidecar", sidecar, err)
+	}
+	return writeAtomically(path, key)
 }
 
 // findFreeNetwork picks a random loopback /24 in which the cluster's ports are free.
@@ -213,7 +231,7 @@ func (p plan) describe(dir, sidecar string, m member, extra []string) Agent {
 		HTTP: at(m.host, httpPort), Gossip: at(m.host, gossipPort), Peer: at(m.host, peerPort),
 	}
 	a.Command = []string{sidecar, "--name", m.name, "--data-dir", filepath.Join(dir, m.name+".data"),
-		"--socket", a.Socket, "--admin-socket", a.Admin, "--bind", m.host,
+		"--socket", a.Socket, "--admin-socket", a.Admin, "--key-file", filepath.Join(dir, keyFile), "--bind", m.host,
 		"--gossip-port", strconv.Itoa(gossipPort), "--peer-port", strconv.Itoa(peerPort), "--http", a.HTTP,
 		"--expect", strconv.Itoa(p.Voters), "--join-only=false", "--role", m.role, "--log-format", "json", "--log-level", "info"}
 	if p.Relayed {
@@ -238,7 +256,8 @@ func fits(dir string, agents int) error {
 	return nil
 }
 
-// writeAtomically writes a temporary file and renames it, so readers never see a partial file.
+// writeAtomically writes a temporary file and renames it, so readers never see a partial file. Only its
+// owner can read the file.
 func writeAtomically(path string, text []byte) error {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
