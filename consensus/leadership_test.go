@@ -8,7 +8,7 @@ import (
 )
 
 // Deferred proposals keep their order, and get an answer if the leadership ends first.
-func TestDeferNewer(t *testing.T) {
+func TestDefer(t *testing.T) {
 	older := &command.Command{Kind: &command.Command_Cancel{}}
 	newer := &command.Command{Kind: &command.Command_Take{}}
 	raise := &command.Command{Kind: &command.Command_SetVersion{}}
@@ -20,17 +20,17 @@ func TestDeferNewer(t *testing.T) {
 	}
 	deferring := func() *Leadership {
 		l := newLeadership(&Node{cfg: Config{QueueMax: 10, QueueBytesMax: 1000}}, 1)
-		l.DeferNewer(command.VersionFirst)
+		l.Defer()
 		for _, p := range []Proposal{{Command: older}, {Command: newer}, {Command: older}, {Command: raise, NeverDeferred: true}} {
 			if err := l.Propose(p); err != nil {
 				t.Fatal(err)
 			}
 		}
-		expect("while deferring", l.take(), older, raise)
+		expect("while deferring", l.take(), raise)
 		return l
 	}
 	l := deferring()
 	l.Resume()
-	expect("after Resume", l.take(), newer, older)
-	expect("at the end", deferring().end(), newer, older)
+	expect("after Resume", l.take(), older, newer, older)
+	expect("at the end", deferring().end(), older, newer, older)
 }

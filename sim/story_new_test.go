@@ -1,8 +1,13 @@
 package sim
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/fsm/command"
+	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
 // The first request that a new cluster gets may be of the newest kind.
@@ -17,6 +22,21 @@ func TestStoryNewClusterKnowsAllKindsAtOnce(t *testing.T) {
 			}
 		}, func(cfg *ClusterConfig) { cfg.Voters, cfg.Forwarders = voters, 0 })
 	}
+}
+
+// A new cluster serves its first request by the newest rules.
+func TestStoryNewClusterBeginsWithTheNewestRules(t *testing.T) {
+	story(t, func(c *Cluster) {
+		a := c.open(c.Voters[0], "a", 10*time.Second)
+		if version := c.version(); version != command.VersionNewest {
+			c.Fatal("the first session was opened at cluster version %d", version)
+		}
+		_, err := a.Lock(context.Background(), "x", raftlock.WithPermits(1))
+		c.must("take the only permit", err)
+		if _, err := a.TryLock(context.Background(), "x", raftlock.WithPermits(3)); !errors.Is(err, raftlock.ErrHeld) {
+			c.Fatal("a second permit beside a holder that allows one: %v", err)
+		}
+	})
 }
 
 // A new cluster that loses a member at once still grants every kind of lock without delay.
