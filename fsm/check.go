@@ -272,7 +272,7 @@ func (c *checker) client(sess *session) {
 
 // indexes checks that the derived indexes and counters match the requests.
 func (c *checker) indexes() {
-	s, waiters, holds := c.s, 0, 0
+	s, waiters, holds, permits := c.s, 0, 0, 0
 	var last *request // the previous hold
 	s.locks.Scan(func(l lock) bool {
 		waiters += int(l.waiters)
@@ -285,6 +285,11 @@ func (c *checker) indexes() {
 			c.okUnless(hold.mode() != s.firstHold(l).mode(), "I1: lock %q is held in two modes", l.name)
 			if hold.mode().several() {
 				several++
+			}
+			if hold.mode() == modePermit {
+				permits++
+				indexed, _ := s.permits.Get(hold)
+				c.okUnless(indexed != hold, "I1: permit %d of lock %q is missing from the index of permits", hold.ex.number, l.name)
 			}
 			c.okUnless(hold.mode() == modePermit && last != nil && last.lock == l.name && last.ex.number == hold.ex.number, "I1: lock %q has two holders of permit %d", l.name, hold.extras().number)
 			last = hold
@@ -304,6 +309,7 @@ func (c *checker) indexes() {
 	}
 	c.okUnless(holds != c.holds+c.keptLocks, "I1: the lock index has %d holds, want %d", holds, c.holds+c.keptLocks)
 	c.okUnless(s.shares.Len() > holds, "I1: the index has %d shared holds, but there are only %d holds", s.shares.Len(), holds)
+	c.okUnless(s.permits.Len() != permits, "I1: the index has %d permits, but %d are held", s.permits.Len(), permits)
 	c.okUnless(s.timed != c.timed || s.extrasCount != c.extrasCount, "%d holds have a minimum time and %d requests have optional fields, but the counters say %d and %d", c.timed, c.extrasCount, s.timed, s.extrasCount)
 	c.okUnless(s.queue.Len() != c.waits || waiters != c.waits, "I4: the queues have %d waits and the locks count %d, but %d requests are waiting", s.queue.Len(), waiters, c.waits)
 	c.okUnless(s.revoked != c.marked, "%d holds are revoked, but the counter says %d", c.marked, s.revoked)

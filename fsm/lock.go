@@ -92,6 +92,9 @@ func (t *tables) setHold(hold *request) {
 	} else if _, replaced := t.shares.Set(hold); !replaced {
 		l.shares++
 	}
+	if hold.mode() == modePermit {
+		t.permits.Set(hold)
+	}
 	t.setLock(l)
 }
 
@@ -103,6 +106,9 @@ func (t *tables) removeHold(hold *request) {
 		l.hold = nil
 	} else if _, deleted := t.shares.Delete(hold); deleted {
 		l.shares--
+	}
+	if hold.mode() == modePermit {
+		t.permits.Delete(hold)
 	}
 	if l.free() && l.waiters == 0 {
 		t.deleteLock(l)
@@ -144,6 +150,9 @@ func (s *State) place(l lock, req *request) (p place, ok bool) {
 	case first.mode() != mode, l.shares >= command.HoldersMax:
 		return place{}, false
 	case mode == modePermit:
+		if s.version >= command.VersionSafeDefaults && l.shares >= min(req.ex.permits, s.fewestPermits(l)) {
+			return place{}, false
+		}
 		number := s.freePermit(l)
 		return place{number: number}, number < req.ex.permits
 	}

@@ -15,21 +15,20 @@ func (v *View) Permits(name string, h *command.Holder) (permits uint32) {
 	return permits
 }
 
-// OtherPermits compares a number of permits with that of one holder of a lock: the one with the lowest
-// permit, leaving out the holder with this token. If the numbers differ, it describes that holder.
-func (v *View) OtherPermits(name string, permits uint32, token uint64) (holder LockInfo, differs bool) {
-	l := v.lock(name)
-	for hold := range v.holds(l) {
-		if hold.mode() != modePermit {
-			break
-		}
-		if hold.token == token {
-			continue
-		}
-		if hold.extras().permits == permits {
-			break
-		}
-		return v.describeHold(l, hold), true
+// permitsLess orders the holds of permits by lock, and then by how many permits they have asked for.
+func permitsLess(a, b *request) bool {
+	if a.lock == b.lock && a.ex.permits != b.ex.permits {
+		return a.ex.permits < b.ex.permits
 	}
-	return LockInfo{}, false
+	return shareLess(a, b)
+}
+
+// fewestPermits returns the smallest number of permits that a holder of the semaphore l has asked
+// for. A permit that is kept for its minimum time counts like a held one.
+func (t *tables) fewestPermits(l lock) (permits uint32) {
+	t.permits.Ascend(sharesStart(l.name), func(hold *request) bool {
+		permits = hold.ex.permits
+		return false
+	})
+	return permits
 }

@@ -9,12 +9,13 @@ import (
 )
 
 // tables are the trees of a State, and of each View of it. sessions and requests are the
-// state itself. locks, shares and queue are indexes that follow from requests.
+// state itself. locks, shares, permits and queue are indexes that follow from requests.
 type tables struct {
 	sessions *btree.BTreeG[*session]
 	requests *btree.BTreeG[*request]
 	locks    *btree.BTreeG[lock]
 	shares   *btree.BTreeG[*request]
+	permits  *btree.BTreeG[*request]
 	queue    *btree.BTreeG[*request]
 	// extrasCount is the number of requests whose optional fields (request.ex) are set.
 	extrasCount int
@@ -41,6 +42,7 @@ func newTables() tables {
 		requests: btree.NewBTreeGOptions(requestLess, o),
 		locks:    btree.NewBTreeGOptions(lockLess, o),
 		shares:   btree.NewBTreeGOptions(shareLess, o),
+		permits:  btree.NewBTreeGOptions(permitsLess, o),
 		queue:    btree.NewBTreeGOptions(queueLess, o),
 		keys:     &keys{},
 	}
@@ -48,7 +50,8 @@ func newTables() tables {
 
 func (t *tables) copy() tables {
 	return tables{
-		sessions: t.sessions.Copy(), requests: t.requests.Copy(), locks: t.locks.Copy(), shares: t.shares.Copy(), queue: t.queue.Copy(),
+		sessions: t.sessions.Copy(), requests: t.requests.Copy(), locks: t.locks.Copy(),
+		shares: t.shares.Copy(), permits: t.permits.Copy(), queue: t.queue.Copy(),
 		extrasCount: t.extrasCount, longCount: t.longCount,
 	}
 }

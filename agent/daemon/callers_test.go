@@ -43,7 +43,6 @@ func TestCallersMistakesAreShown(t *testing.T) {
 		if err != nil || len(info.HeldBy) != 2 || info.HeldBy[0].Permits != 3 || info.HeldBy[1].Permits != 8 {
 			t.Errorf("got %+v and %v, want holders of 3 and of 8 permits", info, err)
 		}
-		awaitLine(t, leader, "callers disagree on the number of permits")
 	})
 
 	t.Run("owner", func(t *testing.T) {

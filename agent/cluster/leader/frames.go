@@ -199,7 +199,6 @@ func (d *downlink) answer(id uint64, c *command.Command, r *command.Result, err 
 	var resumed fsm.SessionInfo
 	if err == nil {
 		l.nameHolder(c, f, t)
-		l.comparePermits(c, r)
 		l.warnOfSharedOwner(c, r)
 		if c.GetResume() != nil && r.Code == command.Code_CODE_OK {
 			l.replica.Inspect(func(s *fsm.State) { resumed, _ = s.Session(fsm.ID(c.Session)) })

@@ -3,24 +3,13 @@ package leader
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-const permitsWarning = "callers disagree on the number of permits"
-
 func permitTerms(permits uint32) *command.Terms {
 	return &command.Terms{Mode: command.Mode_MODE_PERMIT, Permits: permits}
-}
-
-// plainPermit returns a request without a session, which does not wait.
-func (s *sidecar) plainPermit(lock, owner string, permits uint32) *command.Command {
-	c := s.plain(lock)
-	c.GetPlainAcquire().Owner = owner
-	c.SetPlainTake(c.GetPlainAcquire(), permitTerms(permits))
-	return c
 }
 
 // takePermit asks for a permit in a new session of the process with this id.
@@ -32,58 +21,6 @@ func (s *sidecar) takePermit(lock string, pid int32, permits uint32) (*session, 
 	c := in.acquire(lock)
 	c.SetTake(c.GetAcquire(), permitTerms(permits))
 	return in, s.ok(c).Standings[0]
-}
-
-func TestOtherPermitsAreGrantedWithAWarning(t *testing.T) {
-	withWarnings(t, permitsWarning, func(t *testing.T, v *voter, log *warnings) {
-		host := v.host("h")
-		host.takePermit("x", 11, 1)
-		if _, got := host.takePermit("x", 12, 8); got.State != command.Standing_STATE_HELD {
-			t.Errorf("got %v, want a permit", got)
-		}
-		log.want(t, "lock=x permits=8 user=uid:1@h pid=12 holder_permits=1 holder_user=uid:1@h holder_pid=11")
-
-		time.Sleep(59 * time.Second)
-		host.ok(host.plainPermit("y", "a", 2))
-		host.ok(host.plainPermit("y", "b", 3))
-		log.want(t)
-		time.Sleep(time.Second)
-		host.want(command.Code_CODE_HELD, host.plainPermit("y", "c", 1))
-		log.want(t, "lock=y permits=1 user=uid:1@h owner=c holder_permits=2 holder_user=uid:1@h holder_owner=a")
-
-		time.Sleep(time.Minute)
-		if _, got := host.takePermit("x", 13, 2); got.State != command.Standing_STATE_WAITING {
-			t.Errorf("got %v, want a wait", got)
-		}
-		log.want(t, "lock=x permits=2 user=uid:1@h pid=13 holder_permits=1 holder_user=uid:1@h holder_pid=11")
-	})
-}
-
-func TestLowestPermitIsComparedWithAnotherHolder(t *testing.T) {
-	withWarnings(t, permitsWarning, func(t *testing.T, v *voter, log *warnings) {
-		host := v.host("h")
-		first, hold := host.takePermit("x", 11, 3)
-		host.takePermit("x", 12, 3)
-		host.ok(first.release(hold))
-		host.takePermit("x", 13, 8)
-		log.want(t, "lock=x permits=8 user=uid:1@h pid=13 holder_permits=3 holder_user=uid:1@h holder_pid=12")
-	})
-}
-
-func TestNoWarningWithoutOtherPermits(t *testing.T) {
-	withWarnings(t, permitsWarning, func(t *testing.T, v *voter, log *warnings) {
-		host := v.host("h")
-		for pid := range int32(3) {
-			host.takePermit("same", 11+pid, 2)
-		}
-		host.want(command.Code_CODE_HELD, host.plain("same"))
-		host.ok(host.plain("exclusive"))
-		host.takePermit("exclusive", 21, 2)
-		first, hold := host.takePermit("in turn", 31, 2)
-		host.ok(first.release(hold))
-		host.takePermit("in turn", 32, 3)
-		log.want(t)
-	})
 }
 
 func TestTenantSeesOnlyItsPermits(t *testing.T) {
