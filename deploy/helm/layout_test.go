@@ -43,3 +43,9 @@ func TestPatchHasTheRuleOfTheChart(t *testing.T) {
 func TestVotersKnowTheirNode(t *testing.T) {
 	has(t, render(t)[voters].Spec, `{"name":"RAFTLOCK_MACHINE","valueFrom":{"fieldRef":{"fieldPath":"spec.nodeName"}}}`, "!DoNotSchedule")
 }
+
+// A section of a values file whose lines are all commented out is null, and Helm then drops its defaults.
+func TestEmptySections(t *testing.T) {
+	all := render(t, "--set=nodes=null,tenantsCertificate=null", `--set-json=tenants={"shop":{}}`)
+	has(t, all[voters].Spec, `"path":"tls.key"}],"name":"raftlock-tenants"`, "!DoNotSchedule")
+}

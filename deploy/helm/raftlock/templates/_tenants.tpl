@@ -1,5 +1,5 @@
 {{- define "raftlock.tenantsSecret" -}}
-{{ .Values.tenantsCertificate.existingSecret | default "raftlock-tenants" }}
+{{ (.Values.tenantsCertificate).existingSecret | default "raftlock-tenants" }}
 {{- end }}
 
 {{/* The pin of the first certificate in a PEM text: the SHA-256 of its DER bytes. */}}

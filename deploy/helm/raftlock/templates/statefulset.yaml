@@ -39,7 +39,7 @@ spec:
         {{- include "raftlock.affinity" . | fromYaml | merge (deepCopy (default dict .Values.affinity)) | toYaml | nindent 8 }}
       topologySpreadConstraints:
         {{- /* Kubernetes allows only one strict constraint for a key. A sole voter is a majority on any node. */}}
-        {{- if and .Values.nodes.noMajority (gt (int .Values.voters) 1) }}
+        {{- if and (.Values.nodes).noMajority (gt (int .Values.voters) 1) }}
         {{- if and .Values.zones.required (eq .Values.zones.topologyKey "kubernetes.io/hostname") }}
           {{- fail "nodes.noMajority conflicts with zones.required, because zones.topologyKey is kubernetes.io/hostname: set zones.required=false" }}
         {{- end }}
@@ -50,7 +50,7 @@ spec:
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
           labelSelector: {matchLabels: {app.kubernetes.io/name: raftlock}}
-        {{- else if .Values.nodes.required }}
+        {{- else if (.Values.nodes).required }}
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule

@@ -2,7 +2,7 @@
 {{- if .Values.tenants }}
 {{- include "raftlock.checkRoles" . }}
 {{- include "raftlock.checkPrefixes" .Values.tenants }}
-{{- $given := .Values.tenantsCertificate }}
+{{- $given := default dict .Values.tenantsCertificate }}
 {{- if and .Values.existingSecret (not $given.existingSecret) }}
   {{- fail "with existingSecret, tenants need tenantsCertificate.existingSecret too: Argo CD and \"helm template\" would make a new certificate each time" }}
 {{- end }}
