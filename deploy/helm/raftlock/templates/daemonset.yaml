@@ -1,5 +1,5 @@
 {{- if .Values.nodeAgents.enabled -}}
-{{- $suffix := .Values.nodeAgents.suffix }}
+{{- $suffix := .Values.nodeAgents.suffix | default "" }}
 {{- $class := lookup "scheduling.k8s.io/v1" "PriorityClass" "" (print "raftlock-node" $suffix) }}
 {{- $owner := dig "metadata" "annotations" "meta.helm.sh/release-namespace" .Release.Namespace $class }}
 {{- if ne $owner .Release.Namespace }}
