@@ -51,7 +51,7 @@ func withNames(t *testing.T, names int) *Guard {
 	return g
 }
 
-// Every release accepts a certificate with any number of names, if the handshake fits into unprovedMax.
+// An agent accepts a certificate with any number of names, if the handshake fits into unprovedMax.
 func TestLargeCertificates(t *testing.T) {
 	server := open(t, Config{KeyFile: keyFile(t, 1)})
 	room := unprovedMax - len(helloOf(tlsConfig(server.credentials())))

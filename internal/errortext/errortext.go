@@ -29,7 +29,7 @@ func (t Text) String() string {
 	return text
 }
 
-// Parse splits a refusal from an agent of any release.
+// Parse splits a refusal from an agent.
 func Parse(text string) Text {
 	for _, applied := range []string{No, Unknown} {
 		if problem, advice, ok := strings.Cut(text+"; ", "; applied: "+applied+"; "); ok {

@@ -96,7 +96,7 @@ func (s *Server) check(ctx context.Context, check succession.Check, v succession
 }
 
 // appliedAt returns a server's applied index, or 0 if it does not answer. It uses a stale read
-// of a dummy lock, because every release includes the index in that answer.
+// of a dummy lock, whose answer has the index.
 func (s *Server) appliedAt(ctx context.Context, m consensus.Server) uint64 {
 	for _, at := range membership.Addresses(s.cfg.Gossip, string(m.ID), m.Address) {
 		r, err := s.cfg.Network.Ask(ctx, at, &linkpb.Question{

@@ -98,7 +98,7 @@ func (mgr *Manager) writeEntry(ctx context.Context, awaits map[uint64]string) bo
 	if err != nil {
 		return false
 	}
-	// Write the unchanged configuration as a no-op entry that every release understands. AddNonvoter
+	// Write the unchanged configuration as a no-op entry. AddNonvoter
 	// does not demote an existing voter.
 	self := slices.IndexFunc(c.Servers, func(m consensus.Server) bool { return m.ID == mgr.cfg.Self })
 	if self < 0 || c.AddNonvoter(ctx, mgr.cfg.Self, c.Servers[self].Address) != nil {
