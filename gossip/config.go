@@ -47,8 +47,10 @@ type Config struct {
 	PeerAddress string
 	// Forwarder: this agent is configured never to vote.
 	Forwarder bool
-	// Expect is this agent's --expect. It is published until the agent has a cluster.
-	Expect int
+	// Expect is this agent's --expect, and Initial a checksum of its --initial. They are published until
+	// the agent has a cluster.
+	Expect  int
+	Initial uint32
 	// Join lists the agents to join, each as host or host:port, at most 64. It can be
 	// the same on every agent, because an agent ignores its own address. If it is
 	// empty, this agent only waits until others join it.

@@ -31,6 +31,7 @@ const (
 	tagRole        = "r"
 	tagKeys        = "k"
 	tagExpect      = "e"
+	tagInitial     = "f"
 	tagJoinList    = "j"
 )
 
@@ -54,8 +55,8 @@ type metadata struct {
 	forwarder, noRaft   bool
 	keys                keyIDs
 	expect              int
-	// joinList is a checksum of the join targets.
-	joinList uint32
+	// initial is a checksum of --initial, and joinList one of the join targets.
+	initial, joinList uint32
 }
 
 func (c metadata) tags() map[string]string {
@@ -72,6 +73,9 @@ func (c metadata) tags() map[string]string {
 	}
 	if c.expect != 0 {
 		tags[tagExpect] = strconv.Itoa(c.expect)
+	}
+	if c.initial != 0 {
+		tags[tagInitial] = strconv.FormatUint(uint64(c.initial), 16)
 	}
 	if c.joinList != 0 {
 		tags[tagJoinList] = strconv.FormatUint(uint64(c.joinList), 16)
@@ -108,7 +112,8 @@ func readMetadata(m *serf.Member) (metadata, error) {
 	}
 	c.expect, _ = strconv.Atoi(m.Tags[tagExpect])                 // optional
 	joinList, _ := strconv.ParseUint(m.Tags[tagJoinList], 16, 32) // optional
-	c.joinList = uint32(joinList)
+	initial, _ := strconv.ParseUint(m.Tags[tagInitial], 16, 32)   // optional
+	c.initial, c.joinList = uint32(initial), uint32(joinList)
 	var err error
 	if c.incarnation, err = strconv.ParseUint(m.Tags[tagIncarnation], 16, 64); err != nil {
 		return metadata{}, errors.New("the member's incarnation tag is not a number")

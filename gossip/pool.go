@@ -106,6 +106,7 @@ func New(cfg Config) (*Pool, error) {
 			address:     cfg.PeerAddress,
 			forwarder:   cfg.Forwarder,
 			expect:      cfg.Expect,
+			initial:     cfg.Initial,
 			joinList:    checksumOf(cfg.Join),
 		}},
 	}
@@ -199,7 +200,7 @@ func (p *Pool) Publish(serverID, clusterID string, noRaft bool) {
 	p.publish(func(c *metadata) {
 		c.serverID, c.clusterID, c.noRaft = serverID, clusterID, noRaft && !c.forwarder
 		if clusterID != "" {
-			c.expect = 0 // it no longer matters, and the cluster id needs its room in the tags
+			c.expect, c.initial = 0, 0 // they no longer matter, and the cluster id needs their room in the tags
 		}
 	})
 }

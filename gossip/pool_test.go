@@ -270,7 +270,7 @@ func TestLongestMetadataFits(t *testing.T) {
 	c := testConfig(strings.Repeat("n", nameBytesMax), newIP())
 	c.Incarnation = 1<<64 - 1
 	c.PeerAddress = strings.Repeat("h", addressBytesMax-6) + ":65535"
-	c.Forwarder, c.Expect = true, 5
+	c.Forwarder, c.Expect, c.Initial = true, 5, 1<<32-1
 	c.Guard, c.Plaintext = newTestGuard(true, key1, key2, key3, key4), true
 	long := newRunner(t, c)
 	long.Publish(strings.Repeat("s", idBytesMax), strings.Repeat("c", idBytesMax), false)

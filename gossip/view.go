@@ -24,8 +24,9 @@ type Member struct {
 	ClusterID string
 	// Forwarder: the agent is configured never to vote.
 	Forwarder bool
-	// Expect is the agent's --expect. It is 0 if the agent has a cluster.
-	Expect int
+	// Expect and Initial are those of the agent's Config. They are 0 if the agent has a cluster.
+	Expect  int
+	Initial uint32
 	// NoRaft: the agent could vote, and says that it runs no Raft server now.
 	NoRaft bool
 	// Incarnation is a random number, new at each start of the agent.
@@ -57,6 +58,7 @@ func (s sighting) member() Member {
 		ClusterID:     s.metadata.clusterID,
 		Forwarder:     s.metadata.forwarder,
 		Expect:        s.metadata.expect,
+		Initial:       s.metadata.initial,
 		NoRaft:        s.metadata.noRaft,
 		Incarnation:   s.metadata.incarnation,
 		Alive:         s.alive,

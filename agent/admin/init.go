@@ -24,7 +24,7 @@ const (
 	electionMax = 5 * time.Second
 )
 
-// Init founds a cluster of agents that wait with --join-only, and waits for its leader. In a dry run, it only
+// Init founds a cluster of agents that wait for one, and waits for its leader. In a dry run, it only
 // names the first voters.
 func (d *Server) Init(q *api.InitRequest, stream grpc.ServerStreamingServer[api.InitResponse]) error {
 	ctx, cancel := service.Bounded(stream.Context())
@@ -68,7 +68,7 @@ func (d *Server) notFounded(ctx context.Context, err error) error {
 		}
 		return refusal(fmt.Sprintf("%v, %s", exists, leader))
 	}
-	if errors.Is(err, membership.ErrNotFirstVoter) || errors.Is(err, membership.ErrNotFounded) {
+	if errors.Is(err, membership.ErrNotFirstVoter) || errors.Is(err, membership.ErrOtherSettings) || errors.Is(err, membership.ErrNotFounded) {
 		return refusal(err.Error())
 	}
 	return service.Refusal(codes.Internal, api.Reason_REASON_UNSPECIFIED, err.Error())

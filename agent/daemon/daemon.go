@@ -164,7 +164,7 @@ func (d *Daemon) advise(err error) error {
 		if errors.Is(err, lost) {
 			return fmt.Errorf("%w\nthe agent has deleted nothing. "+
 				"If the data is lost for good, move %s away and start with an empty directory, as a new server. "+
-				"If the cluster has other hosts, --join must name one that runs and --expect must not be 1, or this agent may start a second cluster: "+
+				"If the cluster has other hosts, --join must name one that runs: "+
 				"\"Data that cannot be used\" in recover.md explains the consequences", err, d.opt.DataDir)
 		}
 	}

@@ -130,7 +130,7 @@ func (d *dataDir) unmarked() error {
 	}
 	return fmt.Errorf("%w, so its locks and fencing tokens are lost\n"+
 		"move the directory back if you still have it; to start as a new server, delete %s and start the agent again. "+
-		"If the cluster has other hosts, --join must name one that runs and --expect must not be 1, or this agent may start a second cluster\n%s",
+		"If the cluster has other hosts, --join must name one that runs\n%s",
 		ErrDeleted, d.file(deletedFile), d.copyAdvice())
 }
 

@@ -18,6 +18,7 @@ func (d *Daemon) newPool(address string, incarnation uint64, handshakes *undecid
 	cfg.Bind, cfg.Advertise, cfg.Port = d.opt.Bind, d.opt.Advertise, d.opt.GossipPort
 	cfg.PeerAddress, cfg.Forwarder = address, d.opt.Role == RoleForwarder
 	cfg.Join, cfg.Expect, cfg.Log = d.opt.Join, d.opt.Expect, d.log
+	cfg.Initial = membership.Checksum(d.opt.Initial)
 	cfg.Reports = func() bool { return d.agent != nil && d.agent.Leading() } // gossip may call this during agent.New, before d.agent is set
 	cfg.Guard, cfg.Plaintext, cfg.ErrForeign = d.trust, d.opt.trust().Plaintext, trust.ErrForeign
 	cfg.Gate, cfg.Leader = handshakes, d.leaderForGossip
@@ -56,7 +57,7 @@ func (v poolView) Members() []membership.Member {
 		}
 		out = append(out, membership.Member{
 			Name: m.Name, Address: m.Address, GossipAddress: m.GossipAddress, ServerID: m.ServerID, ClusterID: m.ClusterID,
-			Forwarder: m.Forwarder, NoRaft: m.NoRaft, Dead: !m.Alive, Incarnation: m.Incarnation, Expect: m.Expect,
+			Forwarder: m.Forwarder, NoRaft: m.NoRaft, Dead: !m.Alive, Incarnation: m.Incarnation, Expect: m.Expect, Initial: m.Initial,
 		})
 	}
 	return out

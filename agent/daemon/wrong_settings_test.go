@@ -42,6 +42,15 @@ func TestStatusNamesWrongSettings(t *testing.T) {
 	statusWith(t, c, "the last join of "+peerAddress+" failed (the port answers, but is not a gossip port)")
 }
 
+func TestStatusNamesAnotherInitial(t *testing.T) {
+	a, b := alone(t), alone(t)
+	a.Dev, a.JoinOnly, a.Name, a.Initial = false, true, "a", []string{"a"}
+	b.Dev, b.JoinOnly, b.Name, b.Initial = false, true, "b", []string{"b"}
+	b.Join = []string{startToJoin(t, a)}
+	defer start(t, b)()
+	statusWith(t, b, "--initial is b on b, but differs on a")
+}
+
 // An agent that could never start a cluster blames its --join while it finds nobody, and its setting only afterwards.
 func TestStatusOfAJoinerBeginsWithTheJoin(t *testing.T) {
 	for setting, change := range map[string]func(*Options){

@@ -66,6 +66,11 @@ func (b *Bootstrap) promiseLocked(q *linkpb.Promise, v snapshot) *linkpb.Foundin
 		}
 		return a
 	}
+	if other := b.otherSettings(v); q.GetOrdered() && other != "" {
+		a := b.refuseLocked()
+		a.Reason = other
+		return a
+	}
 	if b.rec.promisedTo(l.ClusterID) {
 		b.noteFounder()
 		return &linkpb.FoundingAnswer{Ok: true}

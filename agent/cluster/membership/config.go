@@ -52,8 +52,9 @@ type Member struct {
 	ClusterID string
 	// Forwarder is true if the agent is configured never to vote.
 	Forwarder bool
-	// Expect is the agent's --expect, or 0 if unknown. It is used only in messages.
-	Expect int
+	// Expect is the agent's --expect, and Initial the Checksum of its --initial. Each is 0 if unknown.
+	Expect  int
+	Initial uint32
 	// NoRaft: the agent says that it runs no Raft server now.
 	NoRaft bool
 	// Dead: gossip does not reach the agent any more.
@@ -98,8 +99,7 @@ type Config struct {
 	// change during bootstrap.
 	Name, Address, ServerID string
 	// Expect is the number of voters that the cluster starts with: 1, 3 or 5. It must
-	// be the same on every agent. Danger: with 1, this agent makes a cluster alone,
-	// unless it sees one already.
+	// be the same on every agent.
 	Expect int
 	// Initial, if not empty, names the cluster's first voters. It must have Expect names, and
 	// be the same on every agent.

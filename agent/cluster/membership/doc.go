@@ -14,7 +14,8 @@
 // While an administrator's call of Init runs on an agent, that agent has an order. It may then be
 // the founder although it has JoinOnly or not the lowest name, and agents with JoinOnly promise to
 // it. Its list must be the Expect lowest names in its view, so the lists of agents that see each other
-// always share an agent, and only one is completed. All other rules hold.
+// always share an agent, and only one is completed. That needs the same Expect and Initial, so no agent
+// follows an order while a fresh one in its view has others. All other rules hold.
 //
 // An order is not saved. It ends with its call, or as soon as this agent or a listed one knows of a
 // cluster. A founder with JoinOnly then abandons its open list, but a completed one stays completed, also

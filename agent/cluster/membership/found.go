@@ -210,6 +210,8 @@ func (b *Bootstrap) reasonToAbandon(l *list, v snapshot) string {
 		return "this agent has --join-only, and no raftlock admin init is running"
 	case b.cfg.Forwarder, l.Founder != b.cfg.Name, self == nil, len(l.Members) != b.cfg.Expect:
 		return "the configuration changed"
+	case v.ordered && b.otherSettings(v) != "":
+		return "an agent has another --expect or --initial"
 	case v.ordered && !b.listsFirstCandidates(l, v):
 		return "raftlock admin init needs the agents with the lowest names as the first voters"
 	}

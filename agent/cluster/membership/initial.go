@@ -2,10 +2,16 @@ package membership
 
 import (
 	"fmt"
+	"hash/crc32"
 	"net"
 	"slices"
 	"strings"
 )
+
+// Checksum identifies a value of --initial, in any order. It is never 0, even for an empty list.
+func Checksum(initial []string) uint32 {
+	return max(crc32.ChecksumIEEE([]byte(strings.Join(slices.Sorted(slices.Values(initial)), ","))), 1)
+}
 
 // Misnamed explains why an agent is not on the list of --initial although the operator
 // probably meant it. Example: the list has b1, and the agent is called b1.example.com.

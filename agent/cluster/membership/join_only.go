@@ -6,7 +6,7 @@ import "time"
 // rebuild, until an administrator says otherwise (Init).
 
 // joinOnlyAdvice ends the status of an agent that waits with Config.JoinOnly.
-const joinOnlyAdvice = "(with --join-only it founds none by itself. Run raftlock admin init only at a first start, " +
+const joinOnlyAdvice = "(it founds none by itself. Run raftlock admin init only at a first start, " +
 	"or if no agent of the cluster survives: see docs/recover.md#no-agent-survives)"
 
 // joinOnlyRefusal is why such an agent is not one of the first voters. The founder shows it after the agent's name.
@@ -20,7 +20,7 @@ func (b *Bootstrap) awaitCluster(v snapshot) time.Duration {
 	if len(v.foreignTargets) > 0 {
 		b.setDoing(foreignTarget, append(firstOf(v.foreignTargets), joinOnlyAdvice)...)
 	} else {
-		b.setDoing(waitingToJoin)
+		b.setDoing(waitingToJoin, b.settingsHints(v)...)
 		b.setDetail(" " + joinOnlyAdvice)
 	}
 	return warnInterval

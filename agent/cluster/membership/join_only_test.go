@@ -31,7 +31,7 @@ func TestJoinOnlyHoldsUpAFounding(t *testing.T) {
 	for _, c := range []struct {
 		expect   int
 		joinOnly string
-		told     []string // these name the setting
+		told     []string // these name the command
 	}{
 		{1, "n1", []string{"n1", "n2", "n3", "n4"}},
 		{3, "n1", []string{"n1", "n2", "n3", "n4"}},
@@ -44,7 +44,7 @@ func TestJoinOnlyHoldsUpAFounding(t *testing.T) {
 			for range 20 {
 				w.nobodyFounds(7 * time.Second)
 				for _, name := range c.told {
-					if got := w.says(name); !strings.Contains(got, "--join-only") {
+					if got := w.says(name); !strings.Contains(got, "raftlock admin init") {
 						t.Errorf("with the setting on %s, %s says %q", c.joinOnly, name, got)
 					}
 				}

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,14 +11,33 @@ import (
 
 // settingsHints names the mistakes in --initial and --expect that gossip shows.
 func (b *Bootstrap) settingsHints(v snapshot) []string {
+	hints := b.misnamed(v)
+	if other := b.otherSettings(v); other != "" {
+		hints = append(hints, "("+other+")")
+	}
+	return hints
+}
+
+// otherSettings names a fresh agent in view that may vote, and has another --expect or --initial, or returns "".
+// That agent's list of first voters might share no agent with ours.
+func (b *Bootstrap) otherSettings(v snapshot) string {
+	if b.cfg.Forwarder {
+		return ""
+	}
 	var others []string
+	initial := Checksum(b.cfg.Initial)
 	for _, m := range v.members {
-		if m.Expect != 0 && m.Expect != b.cfg.Expect && !m.Forwarder && !b.cfg.Forwarder && !b.isSelf(m) {
-			others = append(others, fmt.Sprintf("(--expect is %d on %s, but %d on %s: %s)", m.Expect, m.Name, b.cfg.Expect, b.cfg.Name, sameEverywhere))
+		switch {
+		case m.Forwarder, m.ClusterID != "", b.isSelf(m):
+		case m.Expect != 0 && m.Expect != b.cfg.Expect:
+			others = append(others, fmt.Sprintf("--expect is %d on %s, but %d on %s: %s", m.Expect, m.Name, b.cfg.Expect, b.cfg.Name, sameEverywhere))
+		case m.Initial != 0 && m.Initial != initial:
+			own := cmp.Or(strings.Join(b.cfg.Initial, ","), "not set")
+			others = append(others, fmt.Sprintf("--initial is %s on %s, but differs on %s: %s", own, b.cfg.Name, m.Name, sameEverywhere))
 		}
 	}
 	slices.Sort(others)
-	return append(b.misnamed(v), firstOf(others)...)
+	return strings.Join(firstOf(others), " ")
 }
 
 const sameEverywhere = "it must be the same on every agent"

@@ -540,6 +540,7 @@ func (p *proc) memberLocked() Member {
 	return Member{
 		Name: p.host.name, Address: "at-" + p.host.name, ServerID: p.serverID,
 		ClusterID: r.published(), Forwarder: p.host.forwarder, Incarnation: p.number,
+		Expect: p.host.expect, Initial: Checksum(p.host.initial),
 	}
 }
 

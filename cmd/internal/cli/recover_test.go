@@ -36,7 +36,7 @@ func TestRecover(t *testing.T) {
 		{"it is done", []string{"recover", "--yes"}, whatIsLeft(""), 0,
 			"a new cluster was made: lost-1-5a5a5a5a\nthese hosts follow: n2\nn3 does not follow: it does not answer\n" +
 				"each data directory keeps the old files in the subdirectory old-lost\n" +
-				"an agent with an empty data directory needs a host of the new cluster in --join; without --join-only, it may otherwise start a second cluster\n" +
+				"an agent with an empty data directory needs a host of the new cluster in --join\n" +
 				"this host's agent is back, and the new cluster works\n",
 			"waiting 8s for the last lease", "now=false empty=false", ""},
 		{"what waiting does", []string{"recover"}, whatIsLeft(""), 64, "so all jobs that hold a lock lose it", "type yes at a terminal", "", "recover"},
