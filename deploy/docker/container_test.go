@@ -94,7 +94,7 @@ func (c *container) exec(program ...string) (string, error) {
 }
 
 // alone are the variables of an agent that needs no others.
-var alone = []string{"RAFTLOCK_NAME=alone", "RAFTLOCK_EXPECT=1", "RAFTLOCK_BIND=127.0.0.1"}
+var alone = []string{"RAFTLOCK_NAME=alone", "RAFTLOCK_EXPECT=1", "RAFTLOCK_JOIN_ONLY=false", "RAFTLOCK_BIND=127.0.0.1"}
 
 // asRoot reports whether this test can make containers.
 func asRoot(t *testing.T) bool {

@@ -146,6 +146,8 @@ for kind in deb rpm; do
 	! within systemctl is-active raftlock.service >/dev/null || fail 'the agent runs before it has settings'
 	within sh -c 'printf "name: alone\nexpect: 1\n" >/etc/raftlock/sidecar.yaml'
 	within systemctl enable --now raftlock.socket raftlock-admin.socket raftlock.service
+	until_true 'the agent waits for init' within sh -c 'raftlock status | grep "raftlock admin init"'
+	within raftlock admin init --yes >/dev/null
 	until_true 'the agent serves' within raftlock status --want serving
 
 	within systemd-run --unit=holder raftlock run --ttl 8s kept -- sleep 600

@@ -15,7 +15,15 @@ const (
 	inAgent = "docker exec raftlock raftlock "
 )
 
-func (s shell) startAgentCommand() string { return s.blocks("TestAgentInAContainer", 1)[0] }
+func (s shell) startAgentCommand() string { return s.blocks("TestAgentInAContainer", 2)[0] }
+
+// startCluster starts the guide's agent, founds its cluster, and takes a lock.
+func (s shell) startCluster() {
+	s.Helper()
+	s.run(s.startAgentCommand())
+	s.await("raftlock admin init", inAgent+"status")
+	s.want("state: +held", s.blocks("TestAgentInAContainer", 2)[1])
+}
 
 func TestAgentOnTheHost(t *testing.T) {
 	s := newShell(t)
@@ -45,7 +53,7 @@ func TestAgentOnTheHost(t *testing.T) {
 func TestAgentInAContainer(t *testing.T) {
 	s := newShell(t)
 	s.needImage()
-	s.want("state: +held", s.startAgentCommand())
+	s.startCluster()
 	s.run(application + "--detach --name holder my-app raftlock run job -- sleep 1000")
 	token := s.await(heldToken, inAgent+"get job")
 	for _, restart := range []string{
@@ -71,6 +79,8 @@ func TestAgentsOnTheHostsNetwork(t *testing.T) {
 				--env RAFTLOCK_KEY_FILE=/etc/raftlock/cluster.key --env RAFTLOCK_NAME=host$n --env RAFTLOCK_BIND=10.0.0.$n \
 				--env RAFTLOCK_JOIN=10.0.0.1,10.0.0.2,10.0.0.3 --env RAFTLOCK_EXPECT=3 raftlock
 		done`)
+	s.await("Its first voters: host1, host2, host3", "docker exec host1 raftlock admin init")
+	s.run("docker exec host1 raftlock admin init --yes")
 	s.await(`(?s)healthy: +yes.*3 voters, 3 there`, "docker exec host1 raftlock status")
 	s.want("held by .* on host2", "docker exec host2 raftlock run job -- raftlock get job")
 }

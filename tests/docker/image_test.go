@@ -53,5 +53,5 @@ drwx------ 65532/65532 var/lib/raftlock/`
 	if got != want {
 		s.Errorf("the image has\n%s\nwant\n%s", got, want)
 	}
-	s.run(s.startAgentCommand())
+	s.startCluster()
 }

@@ -32,7 +32,7 @@ func TestKilledHolder(t *testing.T) {
 	)
 	s := newShell(t)
 	s.needImage()
-	s.run(s.startAgentCommand())
+	s.startCluster()
 	for i, c := range []struct{ name, holder, before string }{
 		{"one process", process, ""},
 		{"run", run, ""},
@@ -62,6 +62,6 @@ func TestKilledHolder(t *testing.T) {
 func TestHoldWarnsInTheMainScript(t *testing.T) {
 	s := newShell(t)
 	s.needImage()
-	s.run(s.startAgentCommand())
+	s.startCluster()
 	t.Log(s.want(`.*raftlock run.*`, application+`my-app sh -ec 'raftlock hold job --pid $$; true'`))
 }

@@ -143,9 +143,10 @@ func (s *site) read(path string) string {
 	return string(text)
 }
 
+// install installs a trial, which founds its cluster by itself.
 func (s *site) install(flags ...string) {
 	s.Helper()
-	s.sh("helm install raftlock deploy/helm/raftlock -n $NS --create-namespace --wait " + strings.Join(flags, " "))
+	s.sh("helm install raftlock deploy/helm/raftlock -n $NS --create-namespace --wait --set trial=true " + strings.Join(flags, " "))
 }
 
 // refuses fails unless a script fails, and says why in words that match the pattern.

@@ -16,7 +16,7 @@ const notCached = 20 * time.Second
 func TestFirstLock(t *testing.T) {
 	s := newSite(t, "test-first")
 	start := time.Now()
-	s.sh("helm install raftlock deploy/helm/raftlock -n $NS --create-namespace")
+	s.sh("helm install raftlock deploy/helm/raftlock -n $NS --create-namespace --set trial=true")
 	locked := s.firstLock("raftlock-0")
 	running := s.sincePodsRun(5, locked)
 	t.Logf("the first lock came %s after helm install began, and %s after the pods ran", locked.Sub(start).Round(100*time.Millisecond), running)

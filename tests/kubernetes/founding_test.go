@@ -13,7 +13,7 @@ import (
 // livenessVerdict is longer than the liveness probe needs to restart a container that fails it from the start.
 const livenessVerdict = 2 * time.Minute
 
-// Voters wait for as long as nobody founds the cluster. Without the setting, they found it themselves.
+// Voters wait for as long as nobody founds the cluster. In a trial, they found it themselves.
 func TestWaitingVoters(t *testing.T) {
 	s := newSite(t, "test-waiting")
 	s.installWaiting("voters: 3")
@@ -33,7 +33,7 @@ func TestWaitingVoters(t *testing.T) {
 	first := s.status().ClusterID
 	s.sh(loseEveryVolume)
 	s.awaitRunning()
-	s.editValues("joinOnly: null")
+	s.editValues("trial: true")
 	s.sh("helm upgrade raftlock deploy/helm/raftlock -n $NS -f " + valuesFile + "; k delete pods " + voters)
 	s.awaitReady(3)
 	if now := s.status().ClusterID; now == first || now == "" {
@@ -64,12 +64,13 @@ func TestRenderedChart(t *testing.T) {
 	}
 }
 
-// As released, the manifests need no command.
-func TestManifestsFoundByThemselves(t *testing.T) {
+// The manifests wait for the command even without a kustomization.
+func TestManifestsAsReleased(t *testing.T) {
 	s := newSite(t, "test-defaults")
 	s.sh(`kubectl create namespace $NS
 		raftlock-sidecar key new | k create secret generic raftlock --from-file raftlock.key=/dev/stdin
-		k apply -f deploy/kubernetes/voters.yaml; k rollout status statefulset raftlock --timeout 5m`)
+		k apply -f deploy/kubernetes/voters.yaml`)
+	s.found()
 	s.firstLock("raftlock-0")
 }
 

@@ -15,7 +15,7 @@ const noPods = "voters=1,nodeSelector.node=none,nodeAgents.nodeSelector.node=non
 func TestSubchartEnabledByAnUpgrade(t *testing.T) {
 	s := newSite(t, "test-subchart")
 	s.write("parent/Chart.yaml", "apiVersion: v2\nname: parent\nversion: 1.0.0\ndependencies: [{name: raftlock, version: '*', condition: raftlock.enabled}]\n")
-	s.write("parent/values.yaml", "raftlock: {voters: 1, nodeSelector: {node: none}, tenants: {test-subchart-team: {}}}\n")
+	s.write("parent/values.yaml", "raftlock: {voters: 1, nodeSelector: {node: none}, tenants: {test-subchart-team: {}}, metricsNamespaces: []}\n")
 	const upgrade = "helm upgrade --install raftlock parent -n $NS --create-namespace --set raftlock.enabled="
 	s.sh("mkdir parent/charts; cp -r deploy/helm/raftlock parent/charts; " + upgrade + "false; " + upgrade + "true")
 	s.sh("k get secret raftlock raftlock-tenants")

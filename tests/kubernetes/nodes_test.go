@@ -153,6 +153,7 @@ func TestNodesAfterAnUpgrade(t *testing.T) {
 	s.sh("kubectl uncordon node3")
 	s.startWorkers(3, defaultTTL)
 	s.upgrade("--reuse-values") // the new chart with the old image
+	s.wantJoinOnly()
 	s.must(s.hasVoters(3))
 	s.upgrade("--reuse-values --set image.tag=0.16.0")
 	before := s.placement()
@@ -160,7 +161,7 @@ func TestNodesAfterAnUpgrade(t *testing.T) {
 	s.awaitWarning(crowded)
 
 	s.saveValues()
-	s.editValues(production + "\njoinOnly: true")
+	s.editValues(production)
 	change, wait, _ := strings.Cut(s.steps("kubernetes-operate.md", "Change the values")[0], "\n")
 	s.sh(change)
 	stuck := before[crowded][1] // a rollout begins with the last pod

@@ -66,6 +66,7 @@ cat >/etc/raftlock/sidecar.yaml <<-'YAML'
 	name: alone
 	bind: 127.0.0.1
 	expect: 1
+	join-only: false
 YAML
 
 # systemd finds these units and no others.

@@ -9,6 +9,7 @@ cat >/etc/raftlock/sidecar.yaml <<-YAML
 	bind: 127.0.0.$number
 	join: [127.0.0.1, 127.0.0.2, 127.0.0.3]
 	expect: 1
+	join-only: false
 	initial: [host1]
 	audit-log: /var/log/raftlock/audit.log
 YAML
