@@ -8,25 +8,26 @@ import (
 	"strings"
 	"testing"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/raftlock/raftlock/tests/markdown"
 )
 
 const joinOnlyVariable = `{"name":"RAFTLOCK_JOIN_ONLY","value":"true"}`
 
-// Without the value, an upgrade of the chart must not change the pods for its sake.
-func TestJoinOnlyIsOffByDefault(t *testing.T) {
-	has(t, render(t)[voters].Spec, "!JOIN_ONLY")
-	has(t, string(read(t, "../kubernetes/voters.yaml")), "!JOIN_ONLY")
+// "helm upgrade --reuse-values" brings the previous chart's "joinOnly: false" along.
+func TestOnlyATrialFoundsByItself(t *testing.T) {
+	has(t, render(t)[voters].Spec, joinOnlyVariable)
+	has(t, render(t, "--set=voters=1")[voters].Spec, joinOnlyVariable)
+	has(t, renderChart(t, withPreviousDefaults(t), "--is-upgrade")[voters].Spec, joinOnlyVariable)
+	has(t, string(read(t, "../kubernetes/voters.yaml")), `{name: RAFTLOCK_JOIN_ONLY, value: "true"}`)
+	has(t, render(t, "--set=trial=true")[voters].Spec, `{"name":"RAFTLOCK_JOIN_ONLY","value":"false"}`)
 }
 
 func TestNotesNameTheCommandThatFounds(t *testing.T) {
-	for value, want := range map[bool][]string{
-		true:  {"exec -it raftlock-0 -- raftlock admin init", "Only at a first start, or if no agent of the cluster survives", "!Without joinOnly"},
-		false: {"Without joinOnly", "!admin init"},
+	for trial, want := range map[bool][]string{
+		false: {"exec -it raftlock-0 -- raftlock admin init", "Only at a first start, or if no agent of the cluster survives", "!This is a trial"},
+		true:  {"This is a trial", "!admin init"},
 	} {
-		out, err := run(t, "helm", "install", "any", "raftlock", "--dry-run=client", fmt.Sprint("--set=joinOnly=", value))
+		out, err := run(t, "helm", "install", "any", "raftlock", "--dry-run=client", fmt.Sprint("--set=trial=", trial))
 		if err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
@@ -47,29 +48,12 @@ func blockWith(t *testing.T, page, text string) []byte {
 	return nil
 }
 
-func TestValuesFileOfTheManualHasJoinOnly(t *testing.T) {
+func TestValuesFileOfTheManualServesForUpgrades(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "raftlock-values.yaml")
 	if err := os.WriteFile(file, blockWith(t, "kubernetes.md", "image:"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	has(t, render(t, "--is-upgrade", "--values", file)[voters].Spec, joinOnlyVariable)
-}
-
-// TestWithoutHelm in tests/kubernetes applies the kustomization.
-func TestKustomizationOfTheManualHasJoinOnly(t *testing.T) {
-	var kustomization struct{ Patches []struct{ Patch string } }
-	if err := yaml.Unmarshal(blockWith(t, "install-other.md", "resources: [voters.yaml]"), &kustomization); err != nil {
-		t.Fatal(err)
-	}
-	patches := map[string]object{}
-	for _, p := range kustomization.Patches {
-		var patch object
-		if err := yaml.Unmarshal([]byte(p.Patch), &patch); err != nil {
-			t.Fatal(err)
-		}
-		patches[patch.Kind+"/"+patch.Metadata.Name] = patch
-	}
-	has(t, patches[voters].Spec, `"containers":[{"env":[`+joinOnlyVariable+`],"name":"agent"}]`)
 }
 
 var (
@@ -79,13 +63,13 @@ var (
 	changeBesideTheFile = regexp.MustCompile(`--set|reuse-values`)
 )
 
-// A change that is not in the file is undone by the next step, and a step without the file can drop joinOnly.
+// A change that is not in the file is undone by the next step, and a step without the file can drop a tenant.
 func TestManualChangesTheVotersOnlyThroughTheFile(t *testing.T) {
 	pages, err := filepath.Glob("../../docs/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	trial, found := strings.TrimSpace(string(blockWith(t, "kubernetes.md", "--wait --set-json"))), 0
+	trial, found := strings.TrimSpace(string(blockWith(t, "kubernetes.md", "trial=true"))), 0
 	for _, page := range pages {
 		for _, command := range changesTheVoters.FindAllString(string(read(t, page)), -1) {
 			found++

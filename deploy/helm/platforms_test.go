@@ -95,7 +95,7 @@ func withPreviousDefaults(t *testing.T) string {
 
 func TestReleasedValuesChangeNoRole(t *testing.T) {
 	reused := withPreviousDefaults(t)
-	flags := []string{api, everything, "--set=existingSecret=mine"}
+	flags := []string{api, everything, "--set=existingSecret=mine,joinOnly=true"}
 	before, after := renderChart(t, previousChart, flags...), render(t, flags...)
 	if !reflect.DeepEqual(renderChart(t, reused, flags...), after) {
 		t.Error("the old defaults give other objects than today's")

@@ -10,10 +10,9 @@ imagePullSecrets: [] # a pod with a sidecar uses its own
 # 1, 3 or 5. To change it later, see "Change the number of voters" in docs/kubernetes-operate.md.
 voters: 5
 
-# For production, set this in your values file from the first install on, and found the cluster once
-# with "raftlock admin init". Voters that lose their volumes then never found a second one by
-# themselves.
-joinOnly: false
+# true: the voters found a cluster without "raftlock admin init". This is for throwaway clusters,
+# because voters that lose their volumes can then found a second one.
+trial: false
 
 # The namespaces of applications. Their sidecars have no key, and reach only the locks listed here.
 # See docs/kubernetes-tenants.md.
@@ -28,6 +27,12 @@ joinOnly: false
 #         requests: {cpu: 50m, memory: 64Mi}
 #         limits: {cpu: "1", memory: 1Gi}
 tenants: {}
+
+# The voters' metrics show every tenant's name, quotas and use. So with tenants, the NetworkPolicy admits
+# only the release's namespace and these, such as that of your Prometheus. With tenants, an upgrade or
+# podMonitor fails until you have set this list, which may be empty.
+#
+#   metricsNamespaces: [monitoring]
 
 # The certificate by which tenants' sidecars know the voters.
 tenantsCertificate:

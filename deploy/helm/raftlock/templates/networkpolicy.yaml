@@ -1,4 +1,7 @@
 {{- if .Values.networkPolicy.enabled -}}
+{{- if and .Values.tenants (or .Release.IsUpgrade .Values.podMonitor.enabled) (not (kindIs "slice" .Values.metricsNamespaces)) }}
+  {{- fail "metricsNamespaces is not set: with tenants, only the release's namespace and those in this list may read the metrics. Add \"metricsNamespaces: [NAMESPACE]\" with the namespace of your Prometheus to your values file, or \"metricsNamespaces: []\" for none" }}
+{{- end -}}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -31,7 +34,14 @@ spec:
       ports:
         - {port: 7953, protocol: TCP}
     {{- end }}
-    # Metrics and probes, from anywhere.
+    # Metrics. No policy blocks the probes, which come from the pod's own node.
     - ports:
         - {port: 7952, protocol: TCP}
+      {{- if .Values.tenants }}
+      # They show every tenant's name, quotas and use.
+      from:
+        - namespaceSelector:
+            matchExpressions:
+              - {key: kubernetes.io/metadata.name, operator: In, values: {{ prepend (default list .Values.metricsNamespaces) .Release.Namespace | uniq | toJson }}}
+      {{- end }}
 {{- end }}
