@@ -27,11 +27,21 @@ func (s *State) jumpTokens(j *command.JumpTokens) *command.Result {
 	if j.UnixSeconds < secondsMax {
 		next = max(next, j.UnixSeconds<<21)
 	}
-	if j.UnixSeconds >= secondsMax || next > command.TokenLimit-2*command.TokenReserve {
+	if j.UnixSeconds >= secondsMax || next > command.TokenJumpMax {
 		return refuse(command.Code_CODE_INVALID, "unix_seconds: the jump would raise the token counter too close to its limit of 2^53")
 	}
 	s.token = next
 	s.attachments = max(s.attachments+command.TokenJump, j.UnixSeconds<<21)
+	return ok()
+}
+
+// raiseTokens is a jump whose end the leader has chosen. It has the other effects of jumpTokens, and
+// lowers nothing.
+func (s *State) raiseTokens(r *command.RaiseTokens) *command.Result {
+	s.renewAll()
+	s.raisedFrom = s.token
+	s.token, s.attachments = max(s.token, r.To), max(s.attachments, r.To)
+	s.leadSeconds = max(s.leadSeconds, r.LeadSeconds)
 	return ok()
 }
 

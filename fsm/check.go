@@ -358,6 +358,8 @@ func (c *checker) header() {
 	c.okUnless(s.sum != c.sum, "I6: the stored hash does not match the state")
 	c.okUnless(len(s.dirty) > 0, "some sessions are still flagged dirty after Apply")
 	c.okUnless(s.token >= command.TokenLimit, "I2: the token counter %d has reached its limit", s.token)
+	c.okUnless(s.raisedFrom > s.token, "I2: the token counter %d is below %d, from where it was raised", s.token, s.raisedFrom)
+	c.okUnless(s.leadSeconds > command.LeadSecondsMax, "I2: the tokens' lead of %d s is above its limit", s.leadSeconds)
 	c.okUnless(s.version < command.VersionFirst, "cluster version must be at least 1, got %d", s.version)
 	set := &command.Command{Kind: &command.Command_SetVoters{SetVoters: &command.SetVoters{Voters: s.voters}}}
 	c.okUnless(s.voters != 0 && (s.version < command.KindVersion(set) || command.Valid(set) != ""), "a target of %d voters is invalid at cluster version %d", s.voters, s.version)

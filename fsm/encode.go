@@ -35,7 +35,7 @@ func appendHeader(b []byte, h *header) []byte {
 	b = appendString(b, h.clusterID)
 	switch {
 	case h.version >= command.VersionSafeDefaults:
-		b = appendUvarints(b, uint64(h.voters), h.ticks, h.allRenewedAt) // see formatSafeDefaults
+		b = appendUvarints(b, uint64(h.voters), h.ticks, h.allRenewedAt, h.raisedFrom, h.leadSeconds) // see formatSafeDefaults
 	case h.ticks != 0:
 		b = appendUvarints(b, uint64(h.voters), h.ticks, h.allRenewedAt) // see formatTicks
 	case h.voters != 0:
@@ -199,7 +199,10 @@ func (d *decoder) header(format int) header {
 	h.token, h.order, h.attachments = d.uvarint(), d.uvarint(), d.uvarint()
 	h.clusterID = d.string()
 	switch {
-	case format == formatTicks, format == formatSafeDefaults:
+	case format == formatSafeDefaults:
+		h.voters, h.ticks, h.allRenewedAt = uint32(d.uvarint()), d.uvarint(), d.uvarint()
+		h.raisedFrom, h.leadSeconds = d.uvarint(), d.uvarint()
+	case format == formatTicks:
 		h.voters, h.ticks, h.allRenewedAt = uint32(d.uvarint()), d.uvarint(), d.uvarint()
 	case format == formatLong:
 		h.voters, h.ticks, h.allRenewedAt = uint32(d.optional()), d.optional(), d.optional()

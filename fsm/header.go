@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/raftlock/raftlock/fsm/command"
+
 // header is the part of the state that belongs to no session. State and View both embed it.
 type header struct {
 	index     uint64
@@ -17,6 +19,9 @@ type header struct {
 	// ticks counts the Tick commands. It is 0 below cluster version 3. allRenewedAt is the count
 	// when renewAll last renewed all plain leases.
 	ticks, allRenewedAt uint64
+	// raisedFrom is the token counter before the last RaiseTokens. leadSeconds is how far recoveries have
+	// put the tokens ahead of the clock. Both are 0 below cluster version 5.
+	raisedFrom, leadSeconds uint64
 }
 
 // Index returns the index of the last entry that was applied. Skipped (void) entries count too.
@@ -35,6 +40,16 @@ func (h *header) Version() uint32 { return h.version }
 
 // Token returns the token counter, which is the last token that was given out.
 func (h *header) Token() uint64 { return h.token }
+
+// LeadSeconds returns how far recoveries have put the tokens ahead of the clock. A leader adds it to
+// its clock when the tokens jump.
+func (h *header) LeadSeconds() uint64 { return h.leadSeconds }
+
+// jumpedSince reports whether the counter has jumped since it gave out a token. Only a RaiseTokens
+// leaves a mark. Every other jump shows by its size.
+func (h *header) jumpedSince(token uint64) bool {
+	return token <= h.raisedFrom || h.token-token >= command.TokenJump
+}
 
 // Voters returns the target number of voters: 1, 3, 5 or 7. It returns 0 as long as no SetVoters
 // was applied.

@@ -20,7 +20,7 @@ func TestEveryKindIsApplied(t *testing.T) {
 		hold    = `hold: 1 token: 1`
 	)
 	examples := map[string]string{
-		"establish": `cluster_id: "c"`, "jump_tokens": "", "set_version": "", "set_voters": "voters: 3", "tick": "",
+		"establish": `cluster_id: "c"`, "jump_tokens": "", "raise_tokens": "", "set_version": "", "set_voters": "voters: 3", "tick": "",
 		"revoke": `lock: "l"`, "reclaim": `lock: "l" how: HOW_ASK`, "elapse": elapse, "elapse_changed": "changes: 1 elapse {" + elapse + "}",
 		"plain_acquire": acquire, "plain_take": "acquire {" + acquire + "}", "long_plain_take": "acquire {" + acquire + "}",
 		"plain_renew": plain + "ttl_nanos: 1000000000", "plain_release": plain, "plain_cancel": plain + `request_id: "r"`,

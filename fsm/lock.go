@@ -156,9 +156,9 @@ func (s *State) place(l lock, req *request) (p place, ok bool) {
 		number := s.freePermit(l)
 		return place{number: number}, number < req.ex.permits
 	}
-	// Do not join shared holders that predate a recovery (a token jump). The recovery may have lost
+	// Do not join shared holders that predate a token jump. A recovery or a restored disk may have lost
 	// a holder with the same token, which could then still write (invariant I2).
-	return place{token: first.token}, s.token-first.token < command.TokenJump && !s.allRevoked(l)
+	return place{token: first.token}, !s.jumpedSince(first.token) && !s.allRevoked(l)
 }
 
 // Shares reports whether the lock is held in shared mode with this token.

@@ -240,6 +240,9 @@ func someAdmin(d draw) *command.Command {
 	case 0:
 		return &command.Command{}
 	case 1:
+		if d(2) == 0 {
+			return &command.Command{Kind: &command.Command_RaiseTokens{RaiseTokens: &command.RaiseTokens{To: uint64(d(1 << 10)), LeadSeconds: uint64(d(100))}}}
+		}
 		return &command.Command{Kind: &command.Command_JumpTokens{JumpTokens: &command.JumpTokens{UnixSeconds: uint64(d(1 << 20))}}}
 	case 2:
 		return &command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: uint32(d(command.VersionNewest + 1))}}}

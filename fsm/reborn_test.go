@@ -19,7 +19,7 @@ func recovered(t testing.TB, s *State, now uint64) *State {
 // recoveredAbove does the same if other states are known, with this highest number.
 func recoveredAbove(t testing.TB, s *State, now, known uint64) *State {
 	t.Helper()
-	again, err := Restore(bytes.NewReader(snapshotOfView(t, s.View().Reborn("new", now, known, 3))))
+	again, err := Restore(bytes.NewReader(snapshotOfView(t, s.View().Reborn("new", now, Known{Number: known}, 3))))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -187,5 +187,53 @@ func TestRebornRestartsPlainLeases(t *testing.T) {
 	s.Timed(func(t TimedHold) bool { more = t.MoreNanos; return true })
 	if more != command.TickNanos {
 		t.Errorf("%d ns of the minimum time have passed", more)
+	}
+}
+
+// The lead grows with each recovery, from the longest that is known. It survives a snapshot, and no wrong clock or
+// counter makes it much longer.
+func TestRebornKeepsItsLead(t *testing.T) {
+	const day = 24 * 3600
+	for name, c := range map[string]struct {
+		version, want     uint32
+		lead, token, now  uint64
+		known             Known
+		leadDays, aheadBy uint64 // in days; aheadBy is counted from now
+	}{
+		"a first recovery":            {version: 5, want: 5, now: monday, leadDays: 93, aheadBy: 87},
+		"a second":                    {version: 5, want: 5, now: monday, lead: 100 * day, leadDays: 193, aheadBy: 187},
+		"another's lead is known":     {version: 5, want: 5, now: monday, known: Known{LeadSeconds: 100 * day}, leadDays: 193, aheadBy: 187},
+		"an old backup":               {version: 4, want: 4, now: monday, known: Known{Version: 4}, aheadBy: 87},
+		"an old backup, new agents":   {version: 4, want: 5, now: monday, known: Known{Version: 5}, leadDays: 93, aheadBy: 87},
+		"the counter is a year ahead": {version: 5, want: 5, now: monday, token: (monday + 365*day) << 21, leadDays: 93, aheadBy: 452},
+		"the clock shows 1970":        {version: 5, want: 5, token: monday << 21, leadDays: 12, aheadBy: monday/day + 6},
+		"the longest lead":            {version: 5, want: 5, now: monday, known: Known{LeadSeconds: 1 << 63}, leadDays: 12427, aheadBy: 12563},
+	} {
+		old := New()
+		old.version, old.leadSeconds, old.token = c.version, c.lead, c.token
+		s, err := Restore(bytes.NewReader(snapshotOfView(t, old.View().Reborn("new", c.now, c.known, 3))))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if lead, ahead := s.LeadSeconds()/day, (s.Token()>>21-c.now)/day; s.Version() != c.want || lead != c.leadDays || ahead != c.aheadBy {
+			t.Errorf("%s: version %d, a lead of %d days, and tokens %d days ahead", name, s.Version(), lead, ahead)
+		}
+	}
+}
+
+// An old cluster that is kept gets above the recovered one, even if that runs on and restarts for two months.
+func TestOutrank(t *testing.T) {
+	const later = monday + 60*24*3600
+	for _, version := range []uint32{4, 5} {
+		old := New()
+		old.version = version
+		rival := recovered(t, old, monday)
+		wantCode(t, apply1(t, old, old.Outrank(monday, Known{Number: rival.LastNumber(), LeadSeconds: rival.LeadSeconds()})), command.Code_CODE_OK)
+		if old.Token() <= max(rival.Token()+3*command.TokenJump, (later+rival.LeadSeconds())<<21) || old.attachments < old.Token() {
+			t.Errorf("version %d: %+v is not far above %+v", version, old.header, rival.header)
+		}
+		if version == 5 && old.LeadSeconds() <= rival.LeadSeconds() {
+			t.Errorf("the lead is %d s, and the other's %d s", old.LeadSeconds(), rival.LeadSeconds())
+		}
 	}
 }

@@ -111,6 +111,8 @@ func (s *State) carryOut(term uint64, c *command.Command) *command.Result {
 		return s.establish(term, k.Establish)
 	case *command.Command_JumpTokens:
 		return s.jumpTokens(k.JumpTokens)
+	case *command.Command_RaiseTokens:
+		return s.raiseTokens(k.RaiseTokens)
 	case *command.Command_SetVersion:
 		return s.setVersion(k.SetVersion)
 	case *command.Command_SetVoters:

@@ -481,6 +481,8 @@ func (y *story) parse(f []string) *command.Command {
 		}
 	case "jump":
 		c.Kind = &command.Command_JumpTokens{JumpTokens: &command.JumpTokens{UnixSeconds: num(a[0])}}
+	case "raise":
+		c.Kind = &command.Command_RaiseTokens{RaiseTokens: &command.RaiseTokens{To: num(a[0]), LeadSeconds: num(a[1])}}
 	case "version":
 		c.Kind = &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: uint32(num(a[0]))}}
 	case "voters":

@@ -474,7 +474,7 @@ func (x Reclaim_How) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Reclaim_How.Descriptor instead.
 func (Reclaim_How) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{36, 0}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{37, 0}
 }
 
 type Standing_State int32
@@ -529,7 +529,7 @@ func (x Standing_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Standing_State.Descriptor instead.
 func (Standing_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{37, 0}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{38, 0}
 }
 
 // Entry is one log entry: the commands that one round of group commit gathered.
@@ -654,6 +654,7 @@ type Command struct {
 	//	*Command_LongPlainTake
 	//	*Command_SetMinimum
 	//	*Command_ElapseChanged
+	//	*Command_RaiseTokens
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1019,6 +1020,15 @@ func (x *Command) GetElapseChanged() *ElapseChanged {
 	return nil
 }
 
+func (x *Command) GetRaiseTokens() *RaiseTokens {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RaiseTokens); ok {
+			return x.RaiseTokens
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1153,6 +1163,10 @@ type Command_ElapseChanged struct {
 	ElapseChanged *ElapseChanged `protobuf:"bytes,47,opt,name=elapse_changed,json=elapseChanged,proto3,oneof"`
 }
 
+type Command_RaiseTokens struct {
+	RaiseTokens *RaiseTokens `protobuf:"bytes,48,opt,name=raise_tokens,json=raiseTokens,proto3,oneof"`
+}
+
 func (*Command_Establish) isCommand_Kind() {}
 
 func (*Command_Open) isCommand_Kind() {}
@@ -1216,6 +1230,8 @@ func (*Command_LongPlainTake) isCommand_Kind() {}
 func (*Command_SetMinimum) isCommand_Kind() {}
 
 func (*Command_ElapseChanged) isCommand_Kind() {}
+
+func (*Command_RaiseTokens) isCommand_Kind() {}
 
 // Establish is the first command of each leadership. The first one of a cluster gives the state its
 // cluster id; a later one with another id has no effect and is answered WRONG_CLUSTER.
@@ -2611,6 +2627,62 @@ func (x *JumpTokens) GetUnixSeconds() uint64 {
 	return 0
 }
 
+// RaiseTokens is a jump to a given token. It needs cluster version 5. As after JumpTokens, the ticks
+// so far no longer count for plain leases, and nobody joins the current sharers of a lock.
+type RaiseTokens struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The least value of the token counter, and of the counter of attachments.
+	To uint64 `protobuf:"varint,1,opt,name=to,proto3" json:"to,omitempty"`
+	// The least lead of the tokens over the clock. Later jumps keep it.
+	LeadSeconds   uint64 `protobuf:"varint,2,opt,name=lead_seconds,json=leadSeconds,proto3" json:"lead_seconds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RaiseTokens) Reset() {
+	*x = RaiseTokens{}
+	mi := &file_fsm_command_command_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RaiseTokens) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RaiseTokens) ProtoMessage() {}
+
+func (x *RaiseTokens) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RaiseTokens.ProtoReflect.Descriptor instead.
+func (*RaiseTokens) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *RaiseTokens) GetTo() uint64 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *RaiseTokens) GetLeadSeconds() uint64 {
+	if x != nil {
+		return x.LeadSeconds
+	}
+	return 0
+}
+
 // SetVersion raises the cluster's version; it never falls.
 type SetVersion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2621,7 +2693,7 @@ type SetVersion struct {
 
 func (x *SetVersion) Reset() {
 	*x = SetVersion{}
-	mi := &file_fsm_command_command_proto_msgTypes[25]
+	mi := &file_fsm_command_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2633,7 +2705,7 @@ func (x *SetVersion) String() string {
 func (*SetVersion) ProtoMessage() {}
 
 func (x *SetVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[25]
+	mi := &file_fsm_command_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2646,7 +2718,7 @@ func (x *SetVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVersion.ProtoReflect.Descriptor instead.
 func (*SetVersion) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{25}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetVersion) GetVersion() uint32 {
@@ -2667,7 +2739,7 @@ type SetVoters struct {
 
 func (x *SetVoters) Reset() {
 	*x = SetVoters{}
-	mi := &file_fsm_command_command_proto_msgTypes[26]
+	mi := &file_fsm_command_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2679,7 +2751,7 @@ func (x *SetVoters) String() string {
 func (*SetVoters) ProtoMessage() {}
 
 func (x *SetVoters) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[26]
+	mi := &file_fsm_command_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2692,7 +2764,7 @@ func (x *SetVoters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVoters.ProtoReflect.Descriptor instead.
 func (*SetVoters) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{26}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetVoters) GetVoters() uint32 {
@@ -2718,7 +2790,7 @@ type Terms struct {
 
 func (x *Terms) Reset() {
 	*x = Terms{}
-	mi := &file_fsm_command_command_proto_msgTypes[27]
+	mi := &file_fsm_command_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2730,7 +2802,7 @@ func (x *Terms) String() string {
 func (*Terms) ProtoMessage() {}
 
 func (x *Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[27]
+	mi := &file_fsm_command_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2743,7 +2815,7 @@ func (x *Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Terms.ProtoReflect.Descriptor instead.
 func (*Terms) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{27}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Terms) GetMode() Mode {
@@ -2779,7 +2851,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_fsm_command_command_proto_msgTypes[28]
+	mi := &file_fsm_command_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2791,7 +2863,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[28]
+	mi := &file_fsm_command_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2804,7 +2876,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{28}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Take) GetAcquire() *Acquire {
@@ -2832,7 +2904,7 @@ type PlainTake struct {
 
 func (x *PlainTake) Reset() {
 	*x = PlainTake{}
-	mi := &file_fsm_command_command_proto_msgTypes[29]
+	mi := &file_fsm_command_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2844,7 +2916,7 @@ func (x *PlainTake) String() string {
 func (*PlainTake) ProtoMessage() {}
 
 func (x *PlainTake) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[29]
+	mi := &file_fsm_command_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2857,7 +2929,7 @@ func (x *PlainTake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlainTake.ProtoReflect.Descriptor instead.
 func (*PlainTake) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{29}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PlainTake) GetAcquire() *PlainAcquire {
@@ -2889,7 +2961,7 @@ type Convert struct {
 
 func (x *Convert) Reset() {
 	*x = Convert{}
-	mi := &file_fsm_command_command_proto_msgTypes[30]
+	mi := &file_fsm_command_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2901,7 +2973,7 @@ func (x *Convert) String() string {
 func (*Convert) ProtoMessage() {}
 
 func (x *Convert) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[30]
+	mi := &file_fsm_command_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2914,7 +2986,7 @@ func (x *Convert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Convert.ProtoReflect.Descriptor instead.
 func (*Convert) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{30}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Convert) GetHold() uint64 {
@@ -2952,7 +3024,7 @@ type Describe struct {
 
 func (x *Describe) Reset() {
 	*x = Describe{}
-	mi := &file_fsm_command_command_proto_msgTypes[31]
+	mi := &file_fsm_command_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2964,7 +3036,7 @@ func (x *Describe) String() string {
 func (*Describe) ProtoMessage() {}
 
 func (x *Describe) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[31]
+	mi := &file_fsm_command_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2977,7 +3049,7 @@ func (x *Describe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Describe.ProtoReflect.Descriptor instead.
 func (*Describe) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{31}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Describe) GetHold() uint64 {
@@ -3016,7 +3088,7 @@ type Elapse struct {
 
 func (x *Elapse) Reset() {
 	*x = Elapse{}
-	mi := &file_fsm_command_command_proto_msgTypes[32]
+	mi := &file_fsm_command_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3028,7 +3100,7 @@ func (x *Elapse) String() string {
 func (*Elapse) ProtoMessage() {}
 
 func (x *Elapse) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[32]
+	mi := &file_fsm_command_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3041,7 +3113,7 @@ func (x *Elapse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Elapse.ProtoReflect.Descriptor instead.
 func (*Elapse) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{32}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Elapse) GetLock() string {
@@ -3080,7 +3152,7 @@ type SetMinimum struct {
 
 func (x *SetMinimum) Reset() {
 	*x = SetMinimum{}
-	mi := &file_fsm_command_command_proto_msgTypes[33]
+	mi := &file_fsm_command_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3092,7 +3164,7 @@ func (x *SetMinimum) String() string {
 func (*SetMinimum) ProtoMessage() {}
 
 func (x *SetMinimum) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[33]
+	mi := &file_fsm_command_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3105,7 +3177,7 @@ func (x *SetMinimum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMinimum.ProtoReflect.Descriptor instead.
 func (*SetMinimum) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{33}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SetMinimum) GetHold() uint64 {
@@ -3142,7 +3214,7 @@ type ElapseChanged struct {
 
 func (x *ElapseChanged) Reset() {
 	*x = ElapseChanged{}
-	mi := &file_fsm_command_command_proto_msgTypes[34]
+	mi := &file_fsm_command_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3154,7 +3226,7 @@ func (x *ElapseChanged) String() string {
 func (*ElapseChanged) ProtoMessage() {}
 
 func (x *ElapseChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[34]
+	mi := &file_fsm_command_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3167,7 +3239,7 @@ func (x *ElapseChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ElapseChanged.ProtoReflect.Descriptor instead.
 func (*ElapseChanged) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{34}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ElapseChanged) GetElapse() *Elapse {
@@ -3195,7 +3267,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_fsm_command_command_proto_msgTypes[35]
+	mi := &file_fsm_command_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3207,7 +3279,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[35]
+	mi := &file_fsm_command_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3220,7 +3292,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{35}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
 }
 
 // Reclaim asks holders to give a lock up, or takes it from them.
@@ -3244,7 +3316,7 @@ type Reclaim struct {
 
 func (x *Reclaim) Reset() {
 	*x = Reclaim{}
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3256,7 +3328,7 @@ func (x *Reclaim) String() string {
 func (*Reclaim) ProtoMessage() {}
 
 func (x *Reclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3269,7 +3341,7 @@ func (x *Reclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reclaim.ProtoReflect.Descriptor instead.
 func (*Reclaim) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Reclaim) GetLock() string {
@@ -3346,7 +3418,7 @@ type Standing struct {
 
 func (x *Standing) Reset() {
 	*x = Standing{}
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3358,7 +3430,7 @@ func (x *Standing) String() string {
 func (*Standing) ProtoMessage() {}
 
 func (x *Standing) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3371,7 +3443,7 @@ func (x *Standing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Standing.ProtoReflect.Descriptor instead.
 func (*Standing) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Standing) GetSeq() uint64 {
@@ -3474,7 +3546,7 @@ type Holder struct {
 
 func (x *Holder) Reset() {
 	*x = Holder{}
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3486,7 +3558,7 @@ func (x *Holder) String() string {
 func (*Holder) ProtoMessage() {}
 
 func (x *Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3499,7 +3571,7 @@ func (x *Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holder.ProtoReflect.Descriptor instead.
 func (*Holder) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Holder) GetSession() []byte {
@@ -3574,7 +3646,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_command_command_proto_msgTypes[39]
+	mi := &file_fsm_command_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3586,7 +3658,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[39]
+	mi := &file_fsm_command_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3599,7 +3671,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Result) GetCode() Code {
@@ -3690,7 +3762,7 @@ type Answered struct {
 
 func (x *Answered) Reset() {
 	*x = Answered{}
-	mi := &file_fsm_command_command_proto_msgTypes[40]
+	mi := &file_fsm_command_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3702,7 +3774,7 @@ func (x *Answered) String() string {
 func (*Answered) ProtoMessage() {}
 
 func (x *Answered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[40]
+	mi := &file_fsm_command_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3715,7 +3787,7 @@ func (x *Answered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answered.ProtoReflect.Descriptor instead.
 func (*Answered) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Answered) GetSeq() uint64 {
@@ -3742,7 +3814,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
 	"\n" +
 	"wall_nanos\x18\x03 \x01(\x03R\twallNanos\x128\n" +
-	"\bcommands\x18\x04 \x03(\v2\x1c.raftlock.command.v1.CommandR\bcommands\"\xc5\x10\n" +
+	"\bcommands\x18\x04 \x03(\v2\x1c.raftlock.command.v1.CommandR\bcommands\"\x8c\x11\n" +
 	"\aCommand\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x1e\n" +
 	"\n" +
@@ -3788,7 +3860,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x0flong_plain_take\x18- \x01(\v2\x1e.raftlock.command.v1.PlainTakeH\x00R\rlongPlainTake\x12B\n" +
 	"\vset_minimum\x18. \x01(\v2\x1f.raftlock.command.v1.SetMinimumH\x00R\n" +
 	"setMinimum\x12K\n" +
-	"\x0eelapse_changed\x18/ \x01(\v2\".raftlock.command.v1.ElapseChangedH\x00R\relapseChangedB\x06\n" +
+	"\x0eelapse_changed\x18/ \x01(\v2\".raftlock.command.v1.ElapseChangedH\x00R\relapseChanged\x12E\n" +
+	"\fraise_tokens\x180 \x01(\v2 .raftlock.command.v1.RaiseTokensH\x00R\vraiseTokensB\x06\n" +
 	"\x04kind\"G\n" +
 	"\tEstablish\x12\x1d\n" +
 	"\n" +
@@ -3886,7 +3959,10 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"request_id\x18\x03 \x01(\tR\trequestId\"/\n" +
 	"\n" +
 	"JumpTokens\x12!\n" +
-	"\funix_seconds\x18\x01 \x01(\x04R\vunixSeconds\"&\n" +
+	"\funix_seconds\x18\x01 \x01(\x04R\vunixSeconds\"@\n" +
+	"\vRaiseTokens\x12\x0e\n" +
+	"\x02to\x18\x01 \x01(\x04R\x02to\x12!\n" +
+	"\flead_seconds\x18\x02 \x01(\x04R\vleadSeconds\"&\n" +
 	"\n" +
 	"SetVersion\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\"#\n" +
@@ -4057,7 +4133,7 @@ func file_fsm_command_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_fsm_command_command_proto_goTypes = []any{
 	(EndReason)(0),        // 0: raftlock.command.v1.EndReason
 	(Mode)(0),             // 1: raftlock.command.v1.Mode
@@ -4091,22 +4167,23 @@ var file_fsm_command_command_proto_goTypes = []any{
 	(*PlainRelease)(nil),  // 29: raftlock.command.v1.PlainRelease
 	(*PlainCancel)(nil),   // 30: raftlock.command.v1.PlainCancel
 	(*JumpTokens)(nil),    // 31: raftlock.command.v1.JumpTokens
-	(*SetVersion)(nil),    // 32: raftlock.command.v1.SetVersion
-	(*SetVoters)(nil),     // 33: raftlock.command.v1.SetVoters
-	(*Terms)(nil),         // 34: raftlock.command.v1.Terms
-	(*Take)(nil),          // 35: raftlock.command.v1.Take
-	(*PlainTake)(nil),     // 36: raftlock.command.v1.PlainTake
-	(*Convert)(nil),       // 37: raftlock.command.v1.Convert
-	(*Describe)(nil),      // 38: raftlock.command.v1.Describe
-	(*Elapse)(nil),        // 39: raftlock.command.v1.Elapse
-	(*SetMinimum)(nil),    // 40: raftlock.command.v1.SetMinimum
-	(*ElapseChanged)(nil), // 41: raftlock.command.v1.ElapseChanged
-	(*Tick)(nil),          // 42: raftlock.command.v1.Tick
-	(*Reclaim)(nil),       // 43: raftlock.command.v1.Reclaim
-	(*Standing)(nil),      // 44: raftlock.command.v1.Standing
-	(*Holder)(nil),        // 45: raftlock.command.v1.Holder
-	(*Result)(nil),        // 46: raftlock.command.v1.Result
-	(*Answered)(nil),      // 47: raftlock.command.v1.Answered
+	(*RaiseTokens)(nil),   // 32: raftlock.command.v1.RaiseTokens
+	(*SetVersion)(nil),    // 33: raftlock.command.v1.SetVersion
+	(*SetVoters)(nil),     // 34: raftlock.command.v1.SetVoters
+	(*Terms)(nil),         // 35: raftlock.command.v1.Terms
+	(*Take)(nil),          // 36: raftlock.command.v1.Take
+	(*PlainTake)(nil),     // 37: raftlock.command.v1.PlainTake
+	(*Convert)(nil),       // 38: raftlock.command.v1.Convert
+	(*Describe)(nil),      // 39: raftlock.command.v1.Describe
+	(*Elapse)(nil),        // 40: raftlock.command.v1.Elapse
+	(*SetMinimum)(nil),    // 41: raftlock.command.v1.SetMinimum
+	(*ElapseChanged)(nil), // 42: raftlock.command.v1.ElapseChanged
+	(*Tick)(nil),          // 43: raftlock.command.v1.Tick
+	(*Reclaim)(nil),       // 44: raftlock.command.v1.Reclaim
+	(*Standing)(nil),      // 45: raftlock.command.v1.Standing
+	(*Holder)(nil),        // 46: raftlock.command.v1.Holder
+	(*Result)(nil),        // 47: raftlock.command.v1.Result
+	(*Answered)(nil),      // 48: raftlock.command.v1.Answered
 }
 var file_fsm_command_command_proto_depIdxs = []int32{
 	8,  // 0: raftlock.command.v1.Entry.commands:type_name -> raftlock.command.v1.Command
@@ -4128,55 +4205,56 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	29, // 16: raftlock.command.v1.Command.plain_release:type_name -> raftlock.command.v1.PlainRelease
 	30, // 17: raftlock.command.v1.Command.plain_cancel:type_name -> raftlock.command.v1.PlainCancel
 	31, // 18: raftlock.command.v1.Command.jump_tokens:type_name -> raftlock.command.v1.JumpTokens
-	32, // 19: raftlock.command.v1.Command.set_version:type_name -> raftlock.command.v1.SetVersion
-	33, // 20: raftlock.command.v1.Command.set_voters:type_name -> raftlock.command.v1.SetVoters
+	33, // 19: raftlock.command.v1.Command.set_version:type_name -> raftlock.command.v1.SetVersion
+	34, // 20: raftlock.command.v1.Command.set_voters:type_name -> raftlock.command.v1.SetVoters
 	22, // 21: raftlock.command.v1.Command.reconcile_page:type_name -> raftlock.command.v1.ReconcilePage
-	35, // 22: raftlock.command.v1.Command.take:type_name -> raftlock.command.v1.Take
-	36, // 23: raftlock.command.v1.Command.plain_take:type_name -> raftlock.command.v1.PlainTake
-	37, // 24: raftlock.command.v1.Command.convert:type_name -> raftlock.command.v1.Convert
-	39, // 25: raftlock.command.v1.Command.elapse:type_name -> raftlock.command.v1.Elapse
-	43, // 26: raftlock.command.v1.Command.reclaim:type_name -> raftlock.command.v1.Reclaim
-	38, // 27: raftlock.command.v1.Command.describe:type_name -> raftlock.command.v1.Describe
-	42, // 28: raftlock.command.v1.Command.tick:type_name -> raftlock.command.v1.Tick
-	35, // 29: raftlock.command.v1.Command.long_take:type_name -> raftlock.command.v1.Take
-	36, // 30: raftlock.command.v1.Command.long_plain_take:type_name -> raftlock.command.v1.PlainTake
-	40, // 31: raftlock.command.v1.Command.set_minimum:type_name -> raftlock.command.v1.SetMinimum
-	41, // 32: raftlock.command.v1.Command.elapse_changed:type_name -> raftlock.command.v1.ElapseChanged
-	10, // 33: raftlock.command.v1.Open.agent:type_name -> raftlock.command.v1.Agent
-	11, // 34: raftlock.command.v1.Open.process:type_name -> raftlock.command.v1.Process
-	10, // 35: raftlock.command.v1.Resume.agent:type_name -> raftlock.command.v1.Agent
-	11, // 36: raftlock.command.v1.Resume.process:type_name -> raftlock.command.v1.Process
-	15, // 37: raftlock.command.v1.Acquire.metadata:type_name -> raftlock.command.v1.Pair
-	0,  // 38: raftlock.command.v1.End.reason:type_name -> raftlock.command.v1.EndReason
-	20, // 39: raftlock.command.v1.Reconcile.named:type_name -> raftlock.command.v1.Belief
-	20, // 40: raftlock.command.v1.ReconcilePage.named:type_name -> raftlock.command.v1.Belief
-	11, // 41: raftlock.command.v1.Join.process:type_name -> raftlock.command.v1.Process
-	15, // 42: raftlock.command.v1.PlainAcquire.metadata:type_name -> raftlock.command.v1.Pair
-	1,  // 43: raftlock.command.v1.Terms.mode:type_name -> raftlock.command.v1.Mode
-	16, // 44: raftlock.command.v1.Take.acquire:type_name -> raftlock.command.v1.Acquire
-	34, // 45: raftlock.command.v1.Take.terms:type_name -> raftlock.command.v1.Terms
-	27, // 46: raftlock.command.v1.PlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
-	34, // 47: raftlock.command.v1.PlainTake.terms:type_name -> raftlock.command.v1.Terms
-	1,  // 48: raftlock.command.v1.Convert.mode:type_name -> raftlock.command.v1.Mode
-	15, // 49: raftlock.command.v1.Describe.metadata:type_name -> raftlock.command.v1.Pair
-	39, // 50: raftlock.command.v1.ElapseChanged.elapse:type_name -> raftlock.command.v1.Elapse
-	5,  // 51: raftlock.command.v1.Reclaim.how:type_name -> raftlock.command.v1.Reclaim.How
-	6,  // 52: raftlock.command.v1.Standing.state:type_name -> raftlock.command.v1.Standing.State
-	4,  // 53: raftlock.command.v1.Standing.gone:type_name -> raftlock.command.v1.Gone
-	1,  // 54: raftlock.command.v1.Standing.mode:type_name -> raftlock.command.v1.Mode
-	1,  // 55: raftlock.command.v1.Holder.mode:type_name -> raftlock.command.v1.Mode
-	2,  // 56: raftlock.command.v1.Result.code:type_name -> raftlock.command.v1.Code
-	44, // 57: raftlock.command.v1.Result.standings:type_name -> raftlock.command.v1.Standing
-	45, // 58: raftlock.command.v1.Result.holder:type_name -> raftlock.command.v1.Holder
-	47, // 59: raftlock.command.v1.Result.answered:type_name -> raftlock.command.v1.Answered
-	11, // 60: raftlock.command.v1.Result.processes:type_name -> raftlock.command.v1.Process
-	3,  // 61: raftlock.command.v1.Result.limit:type_name -> raftlock.command.v1.Limit
-	46, // 62: raftlock.command.v1.Answered.result:type_name -> raftlock.command.v1.Result
-	63, // [63:63] is the sub-list for method output_type
-	63, // [63:63] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	36, // 22: raftlock.command.v1.Command.take:type_name -> raftlock.command.v1.Take
+	37, // 23: raftlock.command.v1.Command.plain_take:type_name -> raftlock.command.v1.PlainTake
+	38, // 24: raftlock.command.v1.Command.convert:type_name -> raftlock.command.v1.Convert
+	40, // 25: raftlock.command.v1.Command.elapse:type_name -> raftlock.command.v1.Elapse
+	44, // 26: raftlock.command.v1.Command.reclaim:type_name -> raftlock.command.v1.Reclaim
+	39, // 27: raftlock.command.v1.Command.describe:type_name -> raftlock.command.v1.Describe
+	43, // 28: raftlock.command.v1.Command.tick:type_name -> raftlock.command.v1.Tick
+	36, // 29: raftlock.command.v1.Command.long_take:type_name -> raftlock.command.v1.Take
+	37, // 30: raftlock.command.v1.Command.long_plain_take:type_name -> raftlock.command.v1.PlainTake
+	41, // 31: raftlock.command.v1.Command.set_minimum:type_name -> raftlock.command.v1.SetMinimum
+	42, // 32: raftlock.command.v1.Command.elapse_changed:type_name -> raftlock.command.v1.ElapseChanged
+	32, // 33: raftlock.command.v1.Command.raise_tokens:type_name -> raftlock.command.v1.RaiseTokens
+	10, // 34: raftlock.command.v1.Open.agent:type_name -> raftlock.command.v1.Agent
+	11, // 35: raftlock.command.v1.Open.process:type_name -> raftlock.command.v1.Process
+	10, // 36: raftlock.command.v1.Resume.agent:type_name -> raftlock.command.v1.Agent
+	11, // 37: raftlock.command.v1.Resume.process:type_name -> raftlock.command.v1.Process
+	15, // 38: raftlock.command.v1.Acquire.metadata:type_name -> raftlock.command.v1.Pair
+	0,  // 39: raftlock.command.v1.End.reason:type_name -> raftlock.command.v1.EndReason
+	20, // 40: raftlock.command.v1.Reconcile.named:type_name -> raftlock.command.v1.Belief
+	20, // 41: raftlock.command.v1.ReconcilePage.named:type_name -> raftlock.command.v1.Belief
+	11, // 42: raftlock.command.v1.Join.process:type_name -> raftlock.command.v1.Process
+	15, // 43: raftlock.command.v1.PlainAcquire.metadata:type_name -> raftlock.command.v1.Pair
+	1,  // 44: raftlock.command.v1.Terms.mode:type_name -> raftlock.command.v1.Mode
+	16, // 45: raftlock.command.v1.Take.acquire:type_name -> raftlock.command.v1.Acquire
+	35, // 46: raftlock.command.v1.Take.terms:type_name -> raftlock.command.v1.Terms
+	27, // 47: raftlock.command.v1.PlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
+	35, // 48: raftlock.command.v1.PlainTake.terms:type_name -> raftlock.command.v1.Terms
+	1,  // 49: raftlock.command.v1.Convert.mode:type_name -> raftlock.command.v1.Mode
+	15, // 50: raftlock.command.v1.Describe.metadata:type_name -> raftlock.command.v1.Pair
+	40, // 51: raftlock.command.v1.ElapseChanged.elapse:type_name -> raftlock.command.v1.Elapse
+	5,  // 52: raftlock.command.v1.Reclaim.how:type_name -> raftlock.command.v1.Reclaim.How
+	6,  // 53: raftlock.command.v1.Standing.state:type_name -> raftlock.command.v1.Standing.State
+	4,  // 54: raftlock.command.v1.Standing.gone:type_name -> raftlock.command.v1.Gone
+	1,  // 55: raftlock.command.v1.Standing.mode:type_name -> raftlock.command.v1.Mode
+	1,  // 56: raftlock.command.v1.Holder.mode:type_name -> raftlock.command.v1.Mode
+	2,  // 57: raftlock.command.v1.Result.code:type_name -> raftlock.command.v1.Code
+	45, // 58: raftlock.command.v1.Result.standings:type_name -> raftlock.command.v1.Standing
+	46, // 59: raftlock.command.v1.Result.holder:type_name -> raftlock.command.v1.Holder
+	48, // 60: raftlock.command.v1.Result.answered:type_name -> raftlock.command.v1.Answered
+	11, // 61: raftlock.command.v1.Result.processes:type_name -> raftlock.command.v1.Process
+	3,  // 62: raftlock.command.v1.Result.limit:type_name -> raftlock.command.v1.Limit
+	47, // 63: raftlock.command.v1.Answered.result:type_name -> raftlock.command.v1.Result
+	64, // [64:64] is the sub-list for method output_type
+	64, // [64:64] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_fsm_command_command_proto_init() }
@@ -4217,6 +4295,7 @@ func file_fsm_command_command_proto_init() {
 		(*Command_LongPlainTake)(nil),
 		(*Command_SetMinimum)(nil),
 		(*Command_ElapseChanged)(nil),
+		(*Command_RaiseTokens)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4224,7 +4303,7 @@ func file_fsm_command_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_command_command_proto_rawDesc), len(file_fsm_command_command_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   41,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

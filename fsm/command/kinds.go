@@ -68,6 +68,8 @@ var kinds = map[reflect.Type]Kind{
 	of[*Command_SetVoters]():  {Version: 2, From: FromHost, About: AboutCluster},
 	of[*Command_Tick]():       {Version: VersionTicks, From: FromLeader, About: AboutCluster, Overlaps: true},
 
+	of[*Command_RaiseTokens](): {Version: VersionSafeDefaults, From: FromLeader, About: AboutCluster},
+
 	of[*Command_Revoke]():        {Version: 1, From: FromTenant, About: AboutLock},
 	of[*Command_Reclaim]():       {Version: 2, From: FromTenant, About: AboutLock},
 	of[*Command_Elapse]():        {Version: 2, From: FromLeader, About: AboutLock},

@@ -91,9 +91,13 @@ const (
 	// is how many JSON and SQL clients read numbers.
 	TokenLimit = 1 << 53
 	// TokenReserve is the number of tokens that are reserved for acquires that wait
-	// already. When only this many are left, new acquires are refused. A JumpTokens
-	// that would leave fewer than twice this number is refused.
+	// already. When only this many are left, new acquires are refused.
 	TokenReserve = 1 << 32
+	// TokenJumpMax is the highest token at which a jump may end.
+	TokenJumpMax = TokenLimit - 2*TokenReserve
+	// LeadSecondsMax limits the lead of the tokens over the clock, to 34 years. With more, the clock would
+	// soon use up the tokens.
+	LeadSecondsMax = 1 << 30
 	// TokenJump is the minimum amount by which a JumpTokens raises the counter.
 	TokenJump = 1 << 40
 )

@@ -140,6 +140,8 @@ func validFields(c *Command) string {
 		return validTTL(k.PlainRenew.GetTtlNanos())
 	case *Command_PlainCancel:
 		return text("request_id", k.PlainCancel.GetRequestId())
+	case *Command_RaiseTokens:
+		return validRaise(k.RaiseTokens)
 	case *Command_SetVoters:
 		return validVoters(k.SetVoters.GetVoters())
 	case *Command_End, *Command_Acknowledge, *Command_Leave, *Command_PlainRelease, *Command_JumpTokens, *Command_SetVersion, *Command_Tick:
@@ -323,6 +325,16 @@ func textOrNone(field, s string) string {
 		if r < 0x20 || (r >= 0x7f && r < 0xa0) {
 			return fmt.Sprintf("%s: must not contain control characters, but has %U", field, r)
 		}
+	}
+	return ""
+}
+
+func validRaise(r *RaiseTokens) string {
+	switch {
+	case r.GetTo() > TokenJumpMax:
+		return fmt.Sprintf("to: %d is too close to the tokens' limit of 2^53; at most %d is allowed", r.GetTo(), uint64(TokenJumpMax))
+	case r.GetLeadSeconds() > LeadSecondsMax:
+		return fmt.Sprintf("lead_seconds: %d is too much; at most %d is allowed", r.GetLeadSeconds(), LeadSecondsMax)
 	}
 	return ""
 }

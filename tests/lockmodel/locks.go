@@ -148,7 +148,7 @@ func (m *Model) room(c *claim) (token uint64, permit uint32, ok bool) {
 	}
 	if mode == command.Mode_MODE_SHARED {
 		some := slices.ContainsFunc(holds, func(h *claim) bool { return !h.revoked })
-		return holds[0].token, 0, some && m.token < holds[0].token+1<<40
+		return holds[0].token, 0, some && holds[0].token > m.raisedFrom && m.token < holds[0].token+1<<40
 	}
 	full := func(h *claim) bool { return len(holds) >= int(h.terms.Permits) }
 	if m.version >= command.VersionSafeDefaults && (full(c) || slices.ContainsFunc(holds, full)) {

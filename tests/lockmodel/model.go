@@ -18,6 +18,8 @@ type Model struct {
 	voters   uint32
 	token    uint64
 	attached uint64
+	// raisedFrom is the last token before the last RaiseTokens.
+	raisedFrom uint64
 	// recovered is true while attached is only a lower bound. See FollowRecovery.
 	recovered bool
 	sessions  map[fsm.ID]*session
@@ -91,6 +93,12 @@ func (m *Model) command(term uint64, c *command.Command) *command.Result {
 	case *command.Command_JumpTokens:
 		m.token = max(m.token+1<<40, k.JumpTokens.UnixSeconds*(1<<21))
 		m.attached = max(m.attached+1<<40, k.JumpTokens.UnixSeconds*(1<<21))
+		for _, x := range m.sessions {
+			x.ticks = 0
+		}
+		return code(command.Code_CODE_OK)
+	case *command.Command_RaiseTokens:
+		m.raisedFrom, m.token, m.attached = m.token, max(m.token, k.RaiseTokens.To), max(m.attached, k.RaiseTokens.To)
 		for _, x := range m.sessions {
 			x.ticks = 0
 		}

@@ -11,7 +11,7 @@ func (m *Model) FollowRecovery(s *fsm.State) {
 	if m.cluster == "" || m.cluster == s.ClusterID() {
 		return
 	}
-	m.cluster, m.version, m.voters = s.ClusterID(), max(m.version, 2), s.Voters()
+	m.cluster, m.version, m.voters = s.ClusterID(), max(m.version, 2, s.Version()), s.Voters()
 	m.token, m.attached, m.recovered = max(m.token+1<<40, s.Token()), m.attached+1<<40, true
 	for _, x := range m.sessions {
 		x.ticks = 0

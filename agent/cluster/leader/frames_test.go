@@ -32,6 +32,7 @@ func TestLeadersCommandsAreRefusedFromLinks(t *testing.T) {
 	for name, c := range map[string]*command.Command{
 		"establish":      {Kind: &command.Command_Establish{Establish: &command.Establish{ClusterId: "c", ServerId: "s"}}},
 		"jump tokens":    {Kind: &command.Command_JumpTokens{JumpTokens: &command.JumpTokens{UnixSeconds: 1 << 40}}},
+		"raise tokens":   {Kind: &command.Command_RaiseTokens{RaiseTokens: &command.RaiseTokens{To: 1 << 40}}},
 		"set version":    {Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: 9}}},
 		"tick":           {Kind: &command.Command_Tick{Tick: &command.Tick{}}},
 		"elapse":         {Kind: &command.Command_Elapse{Elapse: &command.Elapse{Lock: "x", Token: 5, Tenths: 10}}},
@@ -64,7 +65,7 @@ func TestKindsFromLinks(t *testing.T) {
 		"take": true, "plain_take": true, "convert": true, "describe": true, "long_take": true, "long_plain_take": true, "set_minimum": true,
 		"revoke": true, "set_voters": true, // administrators, on any host
 		"reclaim":   true, // also from users: each agent knows its own, and what they may do
-		"establish": false, "jump_tokens": false, "set_version": false, "elapse": false, "elapse_changed": false, "tick": false,
+		"establish": false, "jump_tokens": false, "raise_tokens": false, "set_version": false, "elapse": false, "elapse_changed": false, "tick": false,
 	}
 	message := (&command.Command{}).ProtoReflect()
 	kinds := message.Descriptor().Oneofs().ByName("kind").Fields()

@@ -19,7 +19,7 @@ var decisions = []struct{ why, fields string }{
 	{"limited in size, and only shown to the operator", "Login: pins"},
 	{"shown to the operator, and compared only with the tenant's own tokens", "Beat: token_in_file"},
 	{"ignored, with all that it contains", "Hello: server relayed; Beat: applied leaving marked leaving_nanos stalled starting vitals unverified catching_up unreached preferred_wait_nanos"},
-	{"refused, with all that it contains", "Command: establish jump_tokens set_version set_voters elapse elapse_changed tick; Query: counts"},
+	{"refused, with all that it contains", "Command: establish jump_tokens raise_tokens set_version set_voters elapse elapse_changed tick; Query: counts"},
 	{"a kind that guard/rights.go knows, or a part of one",
 		"Up: beat propose query; Propose: command; Query: get list sessions watch tenant; Take: acquire terms; PlainTake: acquire terms; Open: agent; Resume: agent;" +
 			"Command: open resume set_ttl acquire release cancel end reconcile acknowledge join leave revoke plain_acquire plain_renew plain_release plain_cancel " +

@@ -83,7 +83,7 @@ func voterOf(t *testing.T, cluster, server string) *folder {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = stores.Begin("s", "s:1", 2, fsm.New().View().Reborn(cluster, 1, 0, 1).Snapshot)
+	err = stores.Begin("s", "s:1", 2, fsm.New().View().Reborn(cluster, 1, fsm.Known{}, 1).Snapshot)
 	if err = errors.Join(err, stores.Close(), d.Save(MemberFile, []byte("yes")),
 		membership.Become(d, membership.Identity{ServerID: server, ClusterID: cluster, Member: true})); err != nil {
 		t.Fatal(err)

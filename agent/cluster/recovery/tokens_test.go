@@ -89,7 +89,7 @@ func (y *years) restart() {
 
 // begin makes a new cluster from a copy, as prepareChild does.
 func (y *years) begin(from savedState, known uint64) {
-	y.state = y.load(y.save(y.load(from).View().Reborn("new", y.clock(), known, 3)))
+	y.state = y.load(y.save(y.load(from).View().Reborn("new", y.clock(), fsm.Known{Number: known}, 3)))
 	y.clusters++
 }
 
