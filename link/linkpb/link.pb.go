@@ -316,6 +316,61 @@ func (Proposed_Outcome) EnumDescriptor() ([]byte, []int) {
 	return file_link_linkpb_link_proto_rawDescGZIP(), []int{28, 0}
 }
 
+type Successor_Stage int32
+
+const (
+	Successor_STAGE_UNSPECIFIED Successor_Stage = 0
+	// It was found to have a leader, so the parent's Raft servers must not run.
+	Successor_STAGE_LEADS Successor_Stage = 1
+	// An administrator has kept the parent, whose leader has yet to raise its tokens above the successor's.
+	Successor_STAGE_DISOWNED Successor_Stage = 2
+	// The parent has raised its tokens.
+	Successor_STAGE_OUTRANKED Successor_Stage = 3
+)
+
+// Enum value maps for Successor_Stage.
+var (
+	Successor_Stage_name = map[int32]string{
+		0: "STAGE_UNSPECIFIED",
+		1: "STAGE_LEADS",
+		2: "STAGE_DISOWNED",
+		3: "STAGE_OUTRANKED",
+	}
+	Successor_Stage_value = map[string]int32{
+		"STAGE_UNSPECIFIED": 0,
+		"STAGE_LEADS":       1,
+		"STAGE_DISOWNED":    2,
+		"STAGE_OUTRANKED":   3,
+	}
+)
+
+func (x Successor_Stage) Enum() *Successor_Stage {
+	p := new(Successor_Stage)
+	*p = x
+	return p
+}
+
+func (x Successor_Stage) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Successor_Stage) Descriptor() protoreflect.EnumDescriptor {
+	return file_link_linkpb_link_proto_enumTypes[5].Descriptor()
+}
+
+func (Successor_Stage) Type() protoreflect.EnumType {
+	return &file_link_linkpb_link_proto_enumTypes[5]
+}
+
+func (x Successor_Stage) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Successor_Stage.Descriptor instead.
+func (Successor_Stage) EnumDescriptor() ([]byte, []int) {
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{38, 0}
+}
+
 // The status of a list, as far as the answering agent knows for certain.
 type FoundingAnswer_Standing int32
 
@@ -357,11 +412,11 @@ func (x FoundingAnswer_Standing) String() string {
 }
 
 func (FoundingAnswer_Standing) Descriptor() protoreflect.EnumDescriptor {
-	return file_link_linkpb_link_proto_enumTypes[5].Descriptor()
+	return file_link_linkpb_link_proto_enumTypes[6].Descriptor()
 }
 
 func (FoundingAnswer_Standing) Type() protoreflect.EnumType {
-	return &file_link_linkpb_link_proto_enumTypes[5]
+	return &file_link_linkpb_link_proto_enumTypes[6]
 }
 
 func (x FoundingAnswer_Standing) Number() protoreflect.EnumNumber {
@@ -370,7 +425,7 @@ func (x FoundingAnswer_Standing) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FoundingAnswer_Standing.Descriptor instead.
 func (FoundingAnswer_Standing) EnumDescriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{61, 0}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{63, 0}
 }
 
 type SnapshotRequest struct {
@@ -3793,7 +3848,9 @@ type Question struct {
 	//	*Question_Read
 	//	*Question_Order
 	//	*Question_Recovery
-	Question      isQuestion_Question `protobuf_oneof:"question"`
+	Question isQuestion_Question `protobuf_oneof:"question"`
+	// Unset unless the agent knows of a successor.
+	Successors    *Successors `protobuf:"bytes,15,opt,name=successors,proto3" json:"successors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3896,6 +3953,13 @@ func (x *Question) GetRecovery() *Recovery {
 	return nil
 }
 
+func (x *Question) GetSuccessors() *Successors {
+	if x != nil {
+		return x.Successors
+	}
+	return nil
+}
+
 type isQuestion_Question interface {
 	isQuestion_Question()
 }
@@ -3937,6 +4001,138 @@ func (*Question_Order) isQuestion_Question() {}
 
 func (*Question_Recovery) isQuestion_Question() {}
 
+// Successors is what an agent knows about the clusters that were recovered from its own. Every question
+// and answer carries it. The receiver keeps the higher value of each field, so the order does not matter.
+type Successors struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The agent's own cluster. Agents of other clusters ignore the message.
+	Parent        string       `protobuf:"bytes,1,opt,name=parent,proto3" json:"parent,omitempty"`
+	Successors    []*Successor `protobuf:"bytes,2,rep,name=successors,proto3" json:"successors,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Successors) Reset() {
+	*x = Successors{}
+	mi := &file_link_linkpb_link_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Successors) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Successors) ProtoMessage() {}
+
+func (x *Successors) ProtoReflect() protoreflect.Message {
+	mi := &file_link_linkpb_link_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Successors.ProtoReflect.Descriptor instead.
+func (*Successors) Descriptor() ([]byte, []int) {
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *Successors) GetParent() string {
+	if x != nil {
+		return x.Parent
+	}
+	return ""
+}
+
+func (x *Successors) GetSuccessors() []*Successor {
+	if x != nil {
+		return x.Successors
+	}
+	return nil
+}
+
+type Successor struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Stage     Successor_Stage        `protobuf:"varint,2,opt,name=stage,proto3,enum=raftlock.link.v1.Successor_Stage" json:"stage,omitempty"`
+	// These are at least what its agents have answered in a RecoveryAnswer.
+	LastNumber       uint64 `protobuf:"varint,3,opt,name=last_number,json=lastNumber,proto3" json:"last_number,omitempty"`
+	TokenLeadSeconds uint64 `protobuf:"varint,4,opt,name=token_lead_seconds,json=tokenLeadSeconds,proto3" json:"token_lead_seconds,omitempty"`
+	LongestTtlNanos  uint64 `protobuf:"varint,5,opt,name=longest_ttl_nanos,json=longestTtlNanos,proto3" json:"longest_ttl_nanos,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *Successor) Reset() {
+	*x = Successor{}
+	mi := &file_link_linkpb_link_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Successor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Successor) ProtoMessage() {}
+
+func (x *Successor) ProtoReflect() protoreflect.Message {
+	mi := &file_link_linkpb_link_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Successor.ProtoReflect.Descriptor instead.
+func (*Successor) Descriptor() ([]byte, []int) {
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *Successor) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *Successor) GetStage() Successor_Stage {
+	if x != nil {
+		return x.Stage
+	}
+	return Successor_STAGE_UNSPECIFIED
+}
+
+func (x *Successor) GetLastNumber() uint64 {
+	if x != nil {
+		return x.LastNumber
+	}
+	return 0
+}
+
+func (x *Successor) GetTokenLeadSeconds() uint64 {
+	if x != nil {
+		return x.TokenLeadSeconds
+	}
+	return 0
+}
+
+func (x *Successor) GetLongestTtlNanos() uint64 {
+	if x != nil {
+		return x.LongestTtlNanos
+	}
+	return 0
+}
+
 // Order tells the leader what an administrator wants. It is safe to repeat.
 type Order struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3952,7 +4148,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_link_linkpb_link_proto_msgTypes[37]
+	mi := &file_link_linkpb_link_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3964,7 +4160,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[37]
+	mi := &file_link_linkpb_link_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3977,7 +4173,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{37}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Order) GetOrder() isOrder_Order {
@@ -4052,7 +4248,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[38]
+	mi := &file_link_linkpb_link_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4064,7 +4260,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[38]
+	mi := &file_link_linkpb_link_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4077,7 +4273,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{38}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Transfer) GetTo() string {
@@ -4105,7 +4301,7 @@ type OrderAnswer struct {
 
 func (x *OrderAnswer) Reset() {
 	*x = OrderAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[39]
+	mi := &file_link_linkpb_link_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4117,7 +4313,7 @@ func (x *OrderAnswer) String() string {
 func (*OrderAnswer) ProtoMessage() {}
 
 func (x *OrderAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[39]
+	mi := &file_link_linkpb_link_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4130,7 +4326,7 @@ func (x *OrderAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrderAnswer.ProtoReflect.Descriptor instead.
 func (*OrderAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{39}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *OrderAnswer) GetOk() bool {
@@ -4162,7 +4358,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_link_linkpb_link_proto_msgTypes[40]
+	mi := &file_link_linkpb_link_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4174,7 +4370,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[40]
+	mi := &file_link_linkpb_link_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4187,7 +4383,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{40}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Recovery) GetRecovery() isRecovery_Recovery {
@@ -4240,7 +4436,7 @@ type Survey struct {
 
 func (x *Survey) Reset() {
 	*x = Survey{}
-	mi := &file_link_linkpb_link_proto_msgTypes[41]
+	mi := &file_link_linkpb_link_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4252,7 +4448,7 @@ func (x *Survey) String() string {
 func (*Survey) ProtoMessage() {}
 
 func (x *Survey) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[41]
+	mi := &file_link_linkpb_link_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4265,7 +4461,7 @@ func (x *Survey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Survey.ProtoReflect.Descriptor instead.
 func (*Survey) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{41}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{43}
 }
 
 // Follow tells an agent to leave the lost cluster, and to belong to the one that was made
@@ -4282,7 +4478,7 @@ type Follow struct {
 
 func (x *Follow) Reset() {
 	*x = Follow{}
-	mi := &file_link_linkpb_link_proto_msgTypes[42]
+	mi := &file_link_linkpb_link_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4294,7 +4490,7 @@ func (x *Follow) String() string {
 func (*Follow) ProtoMessage() {}
 
 func (x *Follow) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[42]
+	mi := &file_link_linkpb_link_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4307,7 +4503,7 @@ func (x *Follow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Follow.ProtoReflect.Descriptor instead.
 func (*Follow) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{42}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Follow) GetParent() string {
@@ -4355,14 +4551,16 @@ type RecoveryAnswer struct {
 	LongestTtlNanos uint64 `protobuf:"varint,9,opt,name=longest_ttl_nanos,json=longestTtlNanos,proto3" json:"longest_ttl_nanos,omitempty"`
 	// The agent is creating a new cluster, or waiting to start it. If several agents do so at the
 	// same time, only one may continue.
-	Begins        bool `protobuf:"varint,10,opt,name=begins,proto3" json:"begins,omitempty"`
+	Begins bool `protobuf:"varint,10,opt,name=begins,proto3" json:"begins,omitempty"`
+	// When the agent last asked, a cluster that was recovered from its own had a leader.
+	ChildLeads    bool `protobuf:"varint,15,opt,name=child_leads,json=childLeads,proto3" json:"child_leads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RecoveryAnswer) Reset() {
 	*x = RecoveryAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[43]
+	mi := &file_link_linkpb_link_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4374,7 +4572,7 @@ func (x *RecoveryAnswer) String() string {
 func (*RecoveryAnswer) ProtoMessage() {}
 
 func (x *RecoveryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[43]
+	mi := &file_link_linkpb_link_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4387,7 +4585,7 @@ func (x *RecoveryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryAnswer.ProtoReflect.Descriptor instead.
 func (*RecoveryAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{43}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RecoveryAnswer) GetOk() bool {
@@ -4460,6 +4658,13 @@ func (x *RecoveryAnswer) GetBegins() bool {
 	return false
 }
 
+func (x *RecoveryAnswer) GetChildLeads() bool {
+	if x != nil {
+		return x.ChildLeads
+	}
+	return false
+}
+
 // Term asks an agent for its Raft term and the leader that it knows. A leader uses it to prove that
 // it still leads, and an agent without a leader uses it to find one.
 type Term struct {
@@ -4481,7 +4686,7 @@ type Term struct {
 
 func (x *Term) Reset() {
 	*x = Term{}
-	mi := &file_link_linkpb_link_proto_msgTypes[44]
+	mi := &file_link_linkpb_link_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4493,7 +4698,7 @@ func (x *Term) String() string {
 func (*Term) ProtoMessage() {}
 
 func (x *Term) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[44]
+	mi := &file_link_linkpb_link_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4506,7 +4711,7 @@ func (x *Term) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Term.ProtoReflect.Descriptor instead.
 func (*Term) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{44}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Term) GetElection() bool {
@@ -4556,7 +4761,7 @@ type Twin struct {
 
 func (x *Twin) Reset() {
 	*x = Twin{}
-	mi := &file_link_linkpb_link_proto_msgTypes[45]
+	mi := &file_link_linkpb_link_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4568,7 +4773,7 @@ func (x *Twin) String() string {
 func (*Twin) ProtoMessage() {}
 
 func (x *Twin) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[45]
+	mi := &file_link_linkpb_link_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4581,7 +4786,7 @@ func (x *Twin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Twin.ProtoReflect.Descriptor instead.
 func (*Twin) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{45}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Twin) GetServerId() string {
@@ -4619,7 +4824,7 @@ type Members struct {
 
 func (x *Members) Reset() {
 	*x = Members{}
-	mi := &file_link_linkpb_link_proto_msgTypes[46]
+	mi := &file_link_linkpb_link_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4631,7 +4836,7 @@ func (x *Members) String() string {
 func (*Members) ProtoMessage() {}
 
 func (x *Members) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[46]
+	mi := &file_link_linkpb_link_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4644,7 +4849,7 @@ func (x *Members) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Members.ProtoReflect.Descriptor instead.
 func (*Members) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{46}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Members) GetTenant() string {
@@ -4692,7 +4897,7 @@ type MembersAnswer struct {
 
 func (x *MembersAnswer) Reset() {
 	*x = MembersAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[47]
+	mi := &file_link_linkpb_link_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4704,7 +4909,7 @@ func (x *MembersAnswer) String() string {
 func (*MembersAnswer) ProtoMessage() {}
 
 func (x *MembersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[47]
+	mi := &file_link_linkpb_link_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4717,7 +4922,7 @@ func (x *MembersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersAnswer.ProtoReflect.Descriptor instead.
 func (*MembersAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{47}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *MembersAnswer) GetServers() []*RaftServer {
@@ -4827,7 +5032,7 @@ type TenantLink struct {
 
 func (x *TenantLink) Reset() {
 	*x = TenantLink{}
-	mi := &file_link_linkpb_link_proto_msgTypes[48]
+	mi := &file_link_linkpb_link_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4839,7 +5044,7 @@ func (x *TenantLink) String() string {
 func (*TenantLink) ProtoMessage() {}
 
 func (x *TenantLink) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[48]
+	mi := &file_link_linkpb_link_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4852,7 +5057,7 @@ func (x *TenantLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantLink.ProtoReflect.Descriptor instead.
 func (*TenantLink) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{48}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TenantLink) GetAgent() string {
@@ -4937,7 +5142,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[49]
+	mi := &file_link_linkpb_link_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4949,7 +5154,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[49]
+	mi := &file_link_linkpb_link_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4962,7 +5167,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{49}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RaftServer) GetServerId() string {
@@ -5128,14 +5333,16 @@ type Answer struct {
 	//	*Answer_Recovery
 	Answer isAnswer_Answer `protobuf_oneof:"answer"`
 	// The incarnation of the answering agent.
-	Incarnation   uint64 `protobuf:"varint,8,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Incarnation uint64 `protobuf:"varint,8,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// As in Question.
+	Successors    *Successors `protobuf:"bytes,15,opt,name=successors,proto3" json:"successors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[50]
+	mi := &file_link_linkpb_link_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5147,7 +5354,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[50]
+	mi := &file_link_linkpb_link_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5160,7 +5367,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{50}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Answer) GetClusterId() string {
@@ -5252,6 +5459,13 @@ func (x *Answer) GetIncarnation() uint64 {
 	return 0
 }
 
+func (x *Answer) GetSuccessors() *Successors {
+	if x != nil {
+		return x.Successors
+	}
+	return nil
+}
+
 type isAnswer_Answer interface {
 	isAnswer_Answer()
 }
@@ -5328,7 +5542,7 @@ type TermAnswer struct {
 
 func (x *TermAnswer) Reset() {
 	*x = TermAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[51]
+	mi := &file_link_linkpb_link_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5340,7 +5554,7 @@ func (x *TermAnswer) String() string {
 func (*TermAnswer) ProtoMessage() {}
 
 func (x *TermAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[51]
+	mi := &file_link_linkpb_link_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5353,7 +5567,7 @@ func (x *TermAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TermAnswer.ProtoReflect.Descriptor instead.
 func (*TermAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{51}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *TermAnswer) GetTerm() uint64 {
@@ -5467,7 +5681,7 @@ type RelayOffer struct {
 
 func (x *RelayOffer) Reset() {
 	*x = RelayOffer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[52]
+	mi := &file_link_linkpb_link_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5479,7 +5693,7 @@ func (x *RelayOffer) String() string {
 func (*RelayOffer) ProtoMessage() {}
 
 func (x *RelayOffer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[52]
+	mi := &file_link_linkpb_link_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5492,7 +5706,7 @@ func (x *RelayOffer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayOffer.ProtoReflect.Descriptor instead.
 func (*RelayOffer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{52}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RelayOffer) GetLeaderAddress() string {
@@ -5528,7 +5742,7 @@ type LogEnd struct {
 
 func (x *LogEnd) Reset() {
 	*x = LogEnd{}
-	mi := &file_link_linkpb_link_proto_msgTypes[53]
+	mi := &file_link_linkpb_link_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5540,7 +5754,7 @@ func (x *LogEnd) String() string {
 func (*LogEnd) ProtoMessage() {}
 
 func (x *LogEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[53]
+	mi := &file_link_linkpb_link_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5553,7 +5767,7 @@ func (x *LogEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEnd.ProtoReflect.Descriptor instead.
 func (*LogEnd) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{53}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *LogEnd) GetTerm() uint64 {
@@ -5586,7 +5800,7 @@ type Founding struct {
 
 func (x *Founding) Reset() {
 	*x = Founding{}
-	mi := &file_link_linkpb_link_proto_msgTypes[54]
+	mi := &file_link_linkpb_link_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5598,7 +5812,7 @@ func (x *Founding) String() string {
 func (*Founding) ProtoMessage() {}
 
 func (x *Founding) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[54]
+	mi := &file_link_linkpb_link_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5611,7 +5825,7 @@ func (x *Founding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Founding.ProtoReflect.Descriptor instead.
 func (*Founding) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{54}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Founding) GetFounding() isFounding_Founding {
@@ -5698,7 +5912,7 @@ type FoundingList struct {
 
 func (x *FoundingList) Reset() {
 	*x = FoundingList{}
-	mi := &file_link_linkpb_link_proto_msgTypes[55]
+	mi := &file_link_linkpb_link_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5710,7 +5924,7 @@ func (x *FoundingList) String() string {
 func (*FoundingList) ProtoMessage() {}
 
 func (x *FoundingList) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[55]
+	mi := &file_link_linkpb_link_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5723,7 +5937,7 @@ func (x *FoundingList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingList.ProtoReflect.Descriptor instead.
 func (*FoundingList) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{55}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *FoundingList) GetClusterId() string {
@@ -5758,7 +5972,7 @@ type FoundingMember struct {
 
 func (x *FoundingMember) Reset() {
 	*x = FoundingMember{}
-	mi := &file_link_linkpb_link_proto_msgTypes[56]
+	mi := &file_link_linkpb_link_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5770,7 +5984,7 @@ func (x *FoundingMember) String() string {
 func (*FoundingMember) ProtoMessage() {}
 
 func (x *FoundingMember) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[56]
+	mi := &file_link_linkpb_link_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5783,7 +5997,7 @@ func (x *FoundingMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingMember.ProtoReflect.Descriptor instead.
 func (*FoundingMember) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{56}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FoundingMember) GetName() string {
@@ -5819,7 +6033,7 @@ type Promise struct {
 
 func (x *Promise) Reset() {
 	*x = Promise{}
-	mi := &file_link_linkpb_link_proto_msgTypes[57]
+	mi := &file_link_linkpb_link_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5831,7 +6045,7 @@ func (x *Promise) String() string {
 func (*Promise) ProtoMessage() {}
 
 func (x *Promise) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[57]
+	mi := &file_link_linkpb_link_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5844,7 +6058,7 @@ func (x *Promise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Promise.ProtoReflect.Descriptor instead.
 func (*Promise) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{57}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Promise) GetList() *FoundingList {
@@ -5872,7 +6086,7 @@ type Abandon struct {
 
 func (x *Abandon) Reset() {
 	*x = Abandon{}
-	mi := &file_link_linkpb_link_proto_msgTypes[58]
+	mi := &file_link_linkpb_link_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5884,7 +6098,7 @@ func (x *Abandon) String() string {
 func (*Abandon) ProtoMessage() {}
 
 func (x *Abandon) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[58]
+	mi := &file_link_linkpb_link_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5897,7 +6111,7 @@ func (x *Abandon) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Abandon.ProtoReflect.Descriptor instead.
 func (*Abandon) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{58}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Abandon) GetClusterId() string {
@@ -5918,7 +6132,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_link_linkpb_link_proto_msgTypes[59]
+	mi := &file_link_linkpb_link_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5930,7 +6144,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[59]
+	mi := &file_link_linkpb_link_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5943,7 +6157,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{59}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Start) GetClusterId() string {
@@ -5966,7 +6180,7 @@ type Inquire struct {
 
 func (x *Inquire) Reset() {
 	*x = Inquire{}
-	mi := &file_link_linkpb_link_proto_msgTypes[60]
+	mi := &file_link_linkpb_link_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5978,7 +6192,7 @@ func (x *Inquire) String() string {
 func (*Inquire) ProtoMessage() {}
 
 func (x *Inquire) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[60]
+	mi := &file_link_linkpb_link_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5991,7 +6205,7 @@ func (x *Inquire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inquire.ProtoReflect.Descriptor instead.
 func (*Inquire) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{60}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Inquire) GetClusterId() string {
@@ -6028,7 +6242,7 @@ type FoundingAnswer struct {
 
 func (x *FoundingAnswer) Reset() {
 	*x = FoundingAnswer{}
-	mi := &file_link_linkpb_link_proto_msgTypes[61]
+	mi := &file_link_linkpb_link_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6040,7 +6254,7 @@ func (x *FoundingAnswer) String() string {
 func (*FoundingAnswer) ProtoMessage() {}
 
 func (x *FoundingAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_linkpb_link_proto_msgTypes[61]
+	mi := &file_link_linkpb_link_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6053,7 +6267,7 @@ func (x *FoundingAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingAnswer.ProtoReflect.Descriptor instead.
 func (*FoundingAnswer) Descriptor() ([]byte, []int) {
-	return file_link_linkpb_link_proto_rawDescGZIP(), []int{61}
+	return file_link_linkpb_link_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FoundingAnswer) GetOk() bool {
@@ -6440,7 +6654,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\aarrival\x18\x05 \x01(\x04R\aarrival\x12!\n" +
 	"\fwaited_nanos\x18\x06 \x01(\x04R\vwaitedNanos\x12\x10\n" +
 	"\x03pid\x18\a \x01(\x05R\x03pid\x12\x18\n" +
-	"\acommand\x18\b \x01(\tR\acommand\"\xe3\x02\n" +
+	"\acommand\x18\b \x01(\tR\acommand\"\xa1\x03\n" +
 	"\bQuestion\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12,\n" +
 	"\x04term\x18\x02 \x01(\v2\x16.raftlock.link.v1.TermH\x00R\x04term\x128\n" +
@@ -6448,9 +6662,31 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\amembers\x18\x04 \x01(\v2\x19.raftlock.link.v1.MembersH\x00R\amembers\x12-\n" +
 	"\x04read\x18\x05 \x01(\v2\x17.raftlock.link.v1.QueryH\x00R\x04read\x12/\n" +
 	"\x05order\x18\x06 \x01(\v2\x17.raftlock.link.v1.OrderH\x00R\x05order\x128\n" +
-	"\brecovery\x18\a \x01(\v2\x1a.raftlock.link.v1.RecoveryH\x00R\brecoveryB\n" +
+	"\brecovery\x18\a \x01(\v2\x1a.raftlock.link.v1.RecoveryH\x00R\brecovery\x12<\n" +
 	"\n" +
-	"\bquestion\"\x8d\x01\n" +
+	"successors\x18\x0f \x01(\v2\x1c.raftlock.link.v1.SuccessorsR\n" +
+	"successorsB\n" +
+	"\n" +
+	"\bquestion\"a\n" +
+	"\n" +
+	"Successors\x12\x16\n" +
+	"\x06parent\x18\x01 \x01(\tR\x06parent\x12;\n" +
+	"\n" +
+	"successors\x18\x02 \x03(\v2\x1b.raftlock.link.v1.SuccessorR\n" +
+	"successors\"\xb8\x02\n" +
+	"\tSuccessor\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x127\n" +
+	"\x05stage\x18\x02 \x01(\x0e2!.raftlock.link.v1.Successor.StageR\x05stage\x12\x1f\n" +
+	"\vlast_number\x18\x03 \x01(\x04R\n" +
+	"lastNumber\x12,\n" +
+	"\x12token_lead_seconds\x18\x04 \x01(\x04R\x10tokenLeadSeconds\x12*\n" +
+	"\x11longest_ttl_nanos\x18\x05 \x01(\x04R\x0flongestTtlNanos\"X\n" +
+	"\x05Stage\x12\x15\n" +
+	"\x11STAGE_UNSPECIFIED\x10\x00\x12\x0f\n" +
+	"\vSTAGE_LEADS\x10\x01\x12\x12\n" +
+	"\x0eSTAGE_DISOWNED\x10\x02\x12\x13\n" +
+	"\x0fSTAGE_OUTRANKED\x10\x03\"\x8d\x01\n" +
 	"\x05Order\x12\x18\n" +
 	"\x06remove\x18\x01 \x01(\tH\x00R\x06remove\x12'\n" +
 	"\x0efinish_upgrade\x18\x02 \x01(\bH\x00R\rfinishUpgrade\x128\n" +
@@ -6471,7 +6707,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x06Follow\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x14\n" +
 	"\x05child\x18\x02 \x01(\tR\x05child\x12\x19\n" +
-	"\bgiven_up\x18\x03 \x01(\bR\agivenUp\"\xe0\x02\n" +
+	"\bgiven_up\x18\x03 \x01(\bR\agivenUp\"\x81\x03\n" +
 	"\x0eRecoveryAnswer\x12\x0e\n" +
 	"\x02ok\x18\x01 \x01(\bR\x02ok\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x120\n" +
@@ -6484,7 +6720,9 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"lastNumber\x12*\n" +
 	"\x11longest_ttl_nanos\x18\t \x01(\x04R\x0flongestTtlNanos\x12\x16\n" +
 	"\x06begins\x18\n" +
-	" \x01(\bR\x06begins\"\xeb\x01\n" +
+	" \x01(\bR\x06begins\x12\x1f\n" +
+	"\vchild_leads\x18\x0f \x01(\bR\n" +
+	"childLeads\"\xeb\x01\n" +
 	"\x04Term\x12\x1a\n" +
 	"\belection\x18\x01 \x01(\bR\belection\x126\n" +
 	"\tcandidate\x18\x03 \x01(\v2\x18.raftlock.link.v1.LogEndR\tcandidate\x12I\n" +
@@ -6550,7 +6788,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\vslow_writes\x18\" \x01(\bH\x00R\n" +
 	"slowWrites\x88\x01\x01\x12\x18\n" +
 	"\amachine\x18# \x01(\tR\amachineB\x0e\n" +
-	"\f_slow_writes\"\xe3\x03\n" +
+	"\f_slow_writes\"\xa1\x04\n" +
 	"\x06Answer\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -6563,7 +6801,10 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x05order\x18\t \x01(\v2\x1d.raftlock.link.v1.OrderAnswerH\x00R\x05order\x12>\n" +
 	"\brecovery\x18\n" +
 	" \x01(\v2 .raftlock.link.v1.RecoveryAnswerH\x00R\brecovery\x12 \n" +
-	"\vincarnation\x18\b \x01(\x04R\vincarnationB\b\n" +
+	"\vincarnation\x18\b \x01(\x04R\vincarnation\x12<\n" +
+	"\n" +
+	"successors\x18\x0f \x01(\v2\x1c.raftlock.link.v1.SuccessorsR\n" +
+	"successorsB\b\n" +
 	"\x06answer\"\xe6\x03\n" +
 	"\n" +
 	"TermAnswer\x12\x12\n" +
@@ -6660,194 +6901,201 @@ func file_link_linkpb_link_proto_rawDescGZIP() []byte {
 	return file_link_linkpb_link_proto_rawDescData
 }
 
-var file_link_linkpb_link_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_link_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
+var file_link_linkpb_link_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
+var file_link_linkpb_link_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
 var file_link_linkpb_link_proto_goTypes = []any{
 	(Membership)(0),              // 0: raftlock.link.v1.Membership
 	(Memory)(0),                  // 1: raftlock.link.v1.Memory
 	(Welcome_Refusal)(0),         // 2: raftlock.link.v1.Welcome.Refusal
 	(LockChange_What)(0),         // 3: raftlock.link.v1.LockChange.What
 	(Proposed_Outcome)(0),        // 4: raftlock.link.v1.Proposed.Outcome
-	(FoundingAnswer_Standing)(0), // 5: raftlock.link.v1.FoundingAnswer.Standing
-	(*SnapshotRequest)(nil),      // 6: raftlock.link.v1.SnapshotRequest
-	(*SnapshotPart)(nil),         // 7: raftlock.link.v1.SnapshotPart
-	(*UpBatch)(nil),              // 8: raftlock.link.v1.UpBatch
-	(*Login)(nil),                // 9: raftlock.link.v1.Login
-	(*DownBatch)(nil),            // 10: raftlock.link.v1.DownBatch
-	(*Hello)(nil),                // 11: raftlock.link.v1.Hello
-	(*HelloServer)(nil),          // 12: raftlock.link.v1.HelloServer
-	(*Welcome)(nil),              // 13: raftlock.link.v1.Welcome
-	(*TenantWelcome)(nil),        // 14: raftlock.link.v1.TenantWelcome
-	(*TenantUse)(nil),            // 15: raftlock.link.v1.TenantUse
-	(*GetTenant)(nil),            // 16: raftlock.link.v1.GetTenant
-	(*Up)(nil),                   // 17: raftlock.link.v1.Up
-	(*Beat)(nil),                 // 18: raftlock.link.v1.Beat
-	(*Vitals)(nil),               // 19: raftlock.link.v1.Vitals
-	(*TenantPort)(nil),           // 20: raftlock.link.v1.TenantPort
-	(*TenantProblem)(nil),        // 21: raftlock.link.v1.TenantProblem
-	(*Propose)(nil),              // 22: raftlock.link.v1.Propose
-	(*Trace)(nil),                // 23: raftlock.link.v1.Trace
-	(*Query)(nil),                // 24: raftlock.link.v1.Query
-	(*GetLock)(nil),              // 25: raftlock.link.v1.GetLock
-	(*WatchLocks)(nil),           // 26: raftlock.link.v1.WatchLocks
-	(*Position)(nil),             // 27: raftlock.link.v1.Position
-	(*LockChanges)(nil),          // 28: raftlock.link.v1.LockChanges
-	(*LockChange)(nil),           // 29: raftlock.link.v1.LockChange
-	(*ListLocks)(nil),            // 30: raftlock.link.v1.ListLocks
-	(*ListSessions)(nil),         // 31: raftlock.link.v1.ListSessions
-	(*Down)(nil),                 // 32: raftlock.link.v1.Down
-	(*BeatAnswer)(nil),           // 33: raftlock.link.v1.BeatAnswer
-	(*Proposed)(nil),             // 34: raftlock.link.v1.Proposed
-	(*Notice)(nil),               // 35: raftlock.link.v1.Notice
-	(*QueryAnswer)(nil),          // 36: raftlock.link.v1.QueryAnswer
-	(*LockCounts)(nil),           // 37: raftlock.link.v1.LockCounts
-	(*SessionInfo)(nil),          // 38: raftlock.link.v1.SessionInfo
-	(*LockInfo)(nil),             // 39: raftlock.link.v1.LockInfo
-	(*LockHolder)(nil),           // 40: raftlock.link.v1.LockHolder
-	(*LockWaiter)(nil),           // 41: raftlock.link.v1.LockWaiter
-	(*Question)(nil),             // 42: raftlock.link.v1.Question
-	(*Order)(nil),                // 43: raftlock.link.v1.Order
-	(*Transfer)(nil),             // 44: raftlock.link.v1.Transfer
-	(*OrderAnswer)(nil),          // 45: raftlock.link.v1.OrderAnswer
-	(*Recovery)(nil),             // 46: raftlock.link.v1.Recovery
-	(*Survey)(nil),               // 47: raftlock.link.v1.Survey
-	(*Follow)(nil),               // 48: raftlock.link.v1.Follow
-	(*RecoveryAnswer)(nil),       // 49: raftlock.link.v1.RecoveryAnswer
-	(*Term)(nil),                 // 50: raftlock.link.v1.Term
-	(*Twin)(nil),                 // 51: raftlock.link.v1.Twin
-	(*Members)(nil),              // 52: raftlock.link.v1.Members
-	(*MembersAnswer)(nil),        // 53: raftlock.link.v1.MembersAnswer
-	(*TenantLink)(nil),           // 54: raftlock.link.v1.TenantLink
-	(*RaftServer)(nil),           // 55: raftlock.link.v1.RaftServer
-	(*Answer)(nil),               // 56: raftlock.link.v1.Answer
-	(*TermAnswer)(nil),           // 57: raftlock.link.v1.TermAnswer
-	(*RelayOffer)(nil),           // 58: raftlock.link.v1.RelayOffer
-	(*LogEnd)(nil),               // 59: raftlock.link.v1.LogEnd
-	(*Founding)(nil),             // 60: raftlock.link.v1.Founding
-	(*FoundingList)(nil),         // 61: raftlock.link.v1.FoundingList
-	(*FoundingMember)(nil),       // 62: raftlock.link.v1.FoundingMember
-	(*Promise)(nil),              // 63: raftlock.link.v1.Promise
-	(*Abandon)(nil),              // 64: raftlock.link.v1.Abandon
-	(*Start)(nil),                // 65: raftlock.link.v1.Start
-	(*Inquire)(nil),              // 66: raftlock.link.v1.Inquire
-	(*FoundingAnswer)(nil),       // 67: raftlock.link.v1.FoundingAnswer
-	nil,                          // 68: raftlock.link.v1.TenantUse.RefusalsEntry
-	nil,                          // 69: raftlock.link.v1.Beat.PreferredWaitNanosEntry
-	(*command.Command)(nil),      // 70: raftlock.command.v1.Command
-	(*command.Holder)(nil),       // 71: raftlock.command.v1.Holder
-	(command.Gone)(0),            // 72: raftlock.command.v1.Gone
-	(command.EndReason)(0),       // 73: raftlock.command.v1.EndReason
-	(*command.Pair)(nil),         // 74: raftlock.command.v1.Pair
-	(*command.Result)(nil),       // 75: raftlock.command.v1.Result
-	(*command.Standing)(nil),     // 76: raftlock.command.v1.Standing
-	(command.Code)(0),            // 77: raftlock.command.v1.Code
-	(*command.Process)(nil),      // 78: raftlock.command.v1.Process
+	(Successor_Stage)(0),         // 5: raftlock.link.v1.Successor.Stage
+	(FoundingAnswer_Standing)(0), // 6: raftlock.link.v1.FoundingAnswer.Standing
+	(*SnapshotRequest)(nil),      // 7: raftlock.link.v1.SnapshotRequest
+	(*SnapshotPart)(nil),         // 8: raftlock.link.v1.SnapshotPart
+	(*UpBatch)(nil),              // 9: raftlock.link.v1.UpBatch
+	(*Login)(nil),                // 10: raftlock.link.v1.Login
+	(*DownBatch)(nil),            // 11: raftlock.link.v1.DownBatch
+	(*Hello)(nil),                // 12: raftlock.link.v1.Hello
+	(*HelloServer)(nil),          // 13: raftlock.link.v1.HelloServer
+	(*Welcome)(nil),              // 14: raftlock.link.v1.Welcome
+	(*TenantWelcome)(nil),        // 15: raftlock.link.v1.TenantWelcome
+	(*TenantUse)(nil),            // 16: raftlock.link.v1.TenantUse
+	(*GetTenant)(nil),            // 17: raftlock.link.v1.GetTenant
+	(*Up)(nil),                   // 18: raftlock.link.v1.Up
+	(*Beat)(nil),                 // 19: raftlock.link.v1.Beat
+	(*Vitals)(nil),               // 20: raftlock.link.v1.Vitals
+	(*TenantPort)(nil),           // 21: raftlock.link.v1.TenantPort
+	(*TenantProblem)(nil),        // 22: raftlock.link.v1.TenantProblem
+	(*Propose)(nil),              // 23: raftlock.link.v1.Propose
+	(*Trace)(nil),                // 24: raftlock.link.v1.Trace
+	(*Query)(nil),                // 25: raftlock.link.v1.Query
+	(*GetLock)(nil),              // 26: raftlock.link.v1.GetLock
+	(*WatchLocks)(nil),           // 27: raftlock.link.v1.WatchLocks
+	(*Position)(nil),             // 28: raftlock.link.v1.Position
+	(*LockChanges)(nil),          // 29: raftlock.link.v1.LockChanges
+	(*LockChange)(nil),           // 30: raftlock.link.v1.LockChange
+	(*ListLocks)(nil),            // 31: raftlock.link.v1.ListLocks
+	(*ListSessions)(nil),         // 32: raftlock.link.v1.ListSessions
+	(*Down)(nil),                 // 33: raftlock.link.v1.Down
+	(*BeatAnswer)(nil),           // 34: raftlock.link.v1.BeatAnswer
+	(*Proposed)(nil),             // 35: raftlock.link.v1.Proposed
+	(*Notice)(nil),               // 36: raftlock.link.v1.Notice
+	(*QueryAnswer)(nil),          // 37: raftlock.link.v1.QueryAnswer
+	(*LockCounts)(nil),           // 38: raftlock.link.v1.LockCounts
+	(*SessionInfo)(nil),          // 39: raftlock.link.v1.SessionInfo
+	(*LockInfo)(nil),             // 40: raftlock.link.v1.LockInfo
+	(*LockHolder)(nil),           // 41: raftlock.link.v1.LockHolder
+	(*LockWaiter)(nil),           // 42: raftlock.link.v1.LockWaiter
+	(*Question)(nil),             // 43: raftlock.link.v1.Question
+	(*Successors)(nil),           // 44: raftlock.link.v1.Successors
+	(*Successor)(nil),            // 45: raftlock.link.v1.Successor
+	(*Order)(nil),                // 46: raftlock.link.v1.Order
+	(*Transfer)(nil),             // 47: raftlock.link.v1.Transfer
+	(*OrderAnswer)(nil),          // 48: raftlock.link.v1.OrderAnswer
+	(*Recovery)(nil),             // 49: raftlock.link.v1.Recovery
+	(*Survey)(nil),               // 50: raftlock.link.v1.Survey
+	(*Follow)(nil),               // 51: raftlock.link.v1.Follow
+	(*RecoveryAnswer)(nil),       // 52: raftlock.link.v1.RecoveryAnswer
+	(*Term)(nil),                 // 53: raftlock.link.v1.Term
+	(*Twin)(nil),                 // 54: raftlock.link.v1.Twin
+	(*Members)(nil),              // 55: raftlock.link.v1.Members
+	(*MembersAnswer)(nil),        // 56: raftlock.link.v1.MembersAnswer
+	(*TenantLink)(nil),           // 57: raftlock.link.v1.TenantLink
+	(*RaftServer)(nil),           // 58: raftlock.link.v1.RaftServer
+	(*Answer)(nil),               // 59: raftlock.link.v1.Answer
+	(*TermAnswer)(nil),           // 60: raftlock.link.v1.TermAnswer
+	(*RelayOffer)(nil),           // 61: raftlock.link.v1.RelayOffer
+	(*LogEnd)(nil),               // 62: raftlock.link.v1.LogEnd
+	(*Founding)(nil),             // 63: raftlock.link.v1.Founding
+	(*FoundingList)(nil),         // 64: raftlock.link.v1.FoundingList
+	(*FoundingMember)(nil),       // 65: raftlock.link.v1.FoundingMember
+	(*Promise)(nil),              // 66: raftlock.link.v1.Promise
+	(*Abandon)(nil),              // 67: raftlock.link.v1.Abandon
+	(*Start)(nil),                // 68: raftlock.link.v1.Start
+	(*Inquire)(nil),              // 69: raftlock.link.v1.Inquire
+	(*FoundingAnswer)(nil),       // 70: raftlock.link.v1.FoundingAnswer
+	nil,                          // 71: raftlock.link.v1.TenantUse.RefusalsEntry
+	nil,                          // 72: raftlock.link.v1.Beat.PreferredWaitNanosEntry
+	(*command.Command)(nil),      // 73: raftlock.command.v1.Command
+	(*command.Holder)(nil),       // 74: raftlock.command.v1.Holder
+	(command.Gone)(0),            // 75: raftlock.command.v1.Gone
+	(command.EndReason)(0),       // 76: raftlock.command.v1.EndReason
+	(*command.Pair)(nil),         // 77: raftlock.command.v1.Pair
+	(*command.Result)(nil),       // 78: raftlock.command.v1.Result
+	(*command.Standing)(nil),     // 79: raftlock.command.v1.Standing
+	(command.Code)(0),            // 80: raftlock.command.v1.Code
+	(*command.Process)(nil),      // 81: raftlock.command.v1.Process
 }
 var file_link_linkpb_link_proto_depIdxs = []int32{
-	11, // 0: raftlock.link.v1.UpBatch.hello:type_name -> raftlock.link.v1.Hello
-	17, // 1: raftlock.link.v1.UpBatch.frames:type_name -> raftlock.link.v1.Up
-	11, // 2: raftlock.link.v1.Login.hello:type_name -> raftlock.link.v1.Hello
-	13, // 3: raftlock.link.v1.DownBatch.welcome:type_name -> raftlock.link.v1.Welcome
-	32, // 4: raftlock.link.v1.DownBatch.frames:type_name -> raftlock.link.v1.Down
-	12, // 5: raftlock.link.v1.Hello.server:type_name -> raftlock.link.v1.HelloServer
-	2,  // 6: raftlock.link.v1.Welcome.refusal:type_name -> raftlock.link.v1.Welcome.Refusal
-	14, // 7: raftlock.link.v1.Welcome.tenant:type_name -> raftlock.link.v1.TenantWelcome
-	68, // 8: raftlock.link.v1.TenantUse.refusals:type_name -> raftlock.link.v1.TenantUse.RefusalsEntry
-	18, // 9: raftlock.link.v1.Up.beat:type_name -> raftlock.link.v1.Beat
-	22, // 10: raftlock.link.v1.Up.propose:type_name -> raftlock.link.v1.Propose
-	24, // 11: raftlock.link.v1.Up.query:type_name -> raftlock.link.v1.Query
-	19, // 12: raftlock.link.v1.Beat.vitals:type_name -> raftlock.link.v1.Vitals
-	69, // 13: raftlock.link.v1.Beat.preferred_wait_nanos:type_name -> raftlock.link.v1.Beat.PreferredWaitNanosEntry
-	20, // 14: raftlock.link.v1.Vitals.tenant_port:type_name -> raftlock.link.v1.TenantPort
-	21, // 15: raftlock.link.v1.TenantPort.problems:type_name -> raftlock.link.v1.TenantProblem
-	70, // 16: raftlock.link.v1.Propose.command:type_name -> raftlock.command.v1.Command
-	23, // 17: raftlock.link.v1.Propose.trace:type_name -> raftlock.link.v1.Trace
-	25, // 18: raftlock.link.v1.Query.get:type_name -> raftlock.link.v1.GetLock
-	30, // 19: raftlock.link.v1.Query.list:type_name -> raftlock.link.v1.ListLocks
-	31, // 20: raftlock.link.v1.Query.sessions:type_name -> raftlock.link.v1.ListSessions
-	26, // 21: raftlock.link.v1.Query.watch:type_name -> raftlock.link.v1.WatchLocks
-	16, // 22: raftlock.link.v1.Query.tenant:type_name -> raftlock.link.v1.GetTenant
-	27, // 23: raftlock.link.v1.WatchLocks.after:type_name -> raftlock.link.v1.Position
-	27, // 24: raftlock.link.v1.WatchLocks.up_to:type_name -> raftlock.link.v1.Position
-	29, // 25: raftlock.link.v1.LockChanges.changes:type_name -> raftlock.link.v1.LockChange
-	27, // 26: raftlock.link.v1.LockChanges.position:type_name -> raftlock.link.v1.Position
-	27, // 27: raftlock.link.v1.LockChange.position:type_name -> raftlock.link.v1.Position
-	3,  // 28: raftlock.link.v1.LockChange.what:type_name -> raftlock.link.v1.LockChange.What
-	71, // 29: raftlock.link.v1.LockChange.holder:type_name -> raftlock.command.v1.Holder
-	72, // 30: raftlock.link.v1.LockChange.gone:type_name -> raftlock.command.v1.Gone
-	73, // 31: raftlock.link.v1.LockChange.ended:type_name -> raftlock.command.v1.EndReason
-	74, // 32: raftlock.link.v1.ListLocks.metadata:type_name -> raftlock.command.v1.Pair
-	33, // 33: raftlock.link.v1.Down.beat:type_name -> raftlock.link.v1.BeatAnswer
-	34, // 34: raftlock.link.v1.Down.proposed:type_name -> raftlock.link.v1.Proposed
-	35, // 35: raftlock.link.v1.Down.notice:type_name -> raftlock.link.v1.Notice
-	36, // 36: raftlock.link.v1.Down.query:type_name -> raftlock.link.v1.QueryAnswer
-	0,  // 37: raftlock.link.v1.BeatAnswer.membership:type_name -> raftlock.link.v1.Membership
-	4,  // 38: raftlock.link.v1.Proposed.outcome:type_name -> raftlock.link.v1.Proposed.Outcome
-	75, // 39: raftlock.link.v1.Proposed.result:type_name -> raftlock.command.v1.Result
-	23, // 40: raftlock.link.v1.Proposed.holder:type_name -> raftlock.link.v1.Trace
-	71, // 41: raftlock.link.v1.Proposed.held_by:type_name -> raftlock.command.v1.Holder
-	76, // 42: raftlock.link.v1.Notice.standing:type_name -> raftlock.command.v1.Standing
-	73, // 43: raftlock.link.v1.Notice.ended:type_name -> raftlock.command.v1.EndReason
-	39, // 44: raftlock.link.v1.QueryAnswer.locks:type_name -> raftlock.link.v1.LockInfo
-	38, // 45: raftlock.link.v1.QueryAnswer.sessions:type_name -> raftlock.link.v1.SessionInfo
-	28, // 46: raftlock.link.v1.QueryAnswer.changes:type_name -> raftlock.link.v1.LockChanges
-	37, // 47: raftlock.link.v1.QueryAnswer.counts:type_name -> raftlock.link.v1.LockCounts
-	15, // 48: raftlock.link.v1.QueryAnswer.tenant:type_name -> raftlock.link.v1.TenantUse
-	77, // 49: raftlock.link.v1.QueryAnswer.refusal:type_name -> raftlock.command.v1.Code
-	78, // 50: raftlock.link.v1.SessionInfo.processes:type_name -> raftlock.command.v1.Process
-	71, // 51: raftlock.link.v1.LockInfo.holder:type_name -> raftlock.command.v1.Holder
-	74, // 52: raftlock.link.v1.LockInfo.metadata:type_name -> raftlock.command.v1.Pair
-	40, // 53: raftlock.link.v1.LockInfo.held_by:type_name -> raftlock.link.v1.LockHolder
-	41, // 54: raftlock.link.v1.LockInfo.queue:type_name -> raftlock.link.v1.LockWaiter
-	71, // 55: raftlock.link.v1.LockHolder.holder:type_name -> raftlock.command.v1.Holder
-	71, // 56: raftlock.link.v1.LockWaiter.waiter:type_name -> raftlock.command.v1.Holder
-	50, // 57: raftlock.link.v1.Question.term:type_name -> raftlock.link.v1.Term
-	60, // 58: raftlock.link.v1.Question.founding:type_name -> raftlock.link.v1.Founding
-	52, // 59: raftlock.link.v1.Question.members:type_name -> raftlock.link.v1.Members
-	24, // 60: raftlock.link.v1.Question.read:type_name -> raftlock.link.v1.Query
-	43, // 61: raftlock.link.v1.Question.order:type_name -> raftlock.link.v1.Order
-	46, // 62: raftlock.link.v1.Question.recovery:type_name -> raftlock.link.v1.Recovery
-	44, // 63: raftlock.link.v1.Order.transfer:type_name -> raftlock.link.v1.Transfer
-	47, // 64: raftlock.link.v1.Recovery.survey:type_name -> raftlock.link.v1.Survey
-	48, // 65: raftlock.link.v1.Recovery.follow:type_name -> raftlock.link.v1.Follow
-	57, // 66: raftlock.link.v1.RecoveryAnswer.term:type_name -> raftlock.link.v1.TermAnswer
-	59, // 67: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
-	59, // 68: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
-	55, // 69: raftlock.link.v1.Term.candidate_members:type_name -> raftlock.link.v1.RaftServer
-	51, // 70: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
-	55, // 71: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
-	55, // 72: raftlock.link.v1.MembersAnswer.others:type_name -> raftlock.link.v1.RaftServer
-	15, // 73: raftlock.link.v1.MembersAnswer.tenants:type_name -> raftlock.link.v1.TenantUse
-	54, // 74: raftlock.link.v1.MembersAnswer.tenant_links:type_name -> raftlock.link.v1.TenantLink
-	21, // 75: raftlock.link.v1.MembersAnswer.tenant_problems:type_name -> raftlock.link.v1.TenantProblem
-	19, // 76: raftlock.link.v1.RaftServer.vitals:type_name -> raftlock.link.v1.Vitals
-	57, // 77: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
-	67, // 78: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
-	53, // 79: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
-	36, // 80: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
-	45, // 81: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
-	49, // 82: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
-	1,  // 83: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
-	59, // 84: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
-	58, // 85: raftlock.link.v1.TermAnswer.relay:type_name -> raftlock.link.v1.RelayOffer
-	63, // 86: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
-	64, // 87: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
-	65, // 88: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
-	66, // 89: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
-	62, // 90: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
-	61, // 91: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
-	5,  // 92: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
-	8,  // 93: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
-	42, // 94: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
-	6,  // 95: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
-	10, // 96: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
-	56, // 97: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
-	7,  // 98: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
-	96, // [96:99] is the sub-list for method output_type
-	93, // [93:96] is the sub-list for method input_type
-	93, // [93:93] is the sub-list for extension type_name
-	93, // [93:93] is the sub-list for extension extendee
-	0,  // [0:93] is the sub-list for field type_name
+	12,  // 0: raftlock.link.v1.UpBatch.hello:type_name -> raftlock.link.v1.Hello
+	18,  // 1: raftlock.link.v1.UpBatch.frames:type_name -> raftlock.link.v1.Up
+	12,  // 2: raftlock.link.v1.Login.hello:type_name -> raftlock.link.v1.Hello
+	14,  // 3: raftlock.link.v1.DownBatch.welcome:type_name -> raftlock.link.v1.Welcome
+	33,  // 4: raftlock.link.v1.DownBatch.frames:type_name -> raftlock.link.v1.Down
+	13,  // 5: raftlock.link.v1.Hello.server:type_name -> raftlock.link.v1.HelloServer
+	2,   // 6: raftlock.link.v1.Welcome.refusal:type_name -> raftlock.link.v1.Welcome.Refusal
+	15,  // 7: raftlock.link.v1.Welcome.tenant:type_name -> raftlock.link.v1.TenantWelcome
+	71,  // 8: raftlock.link.v1.TenantUse.refusals:type_name -> raftlock.link.v1.TenantUse.RefusalsEntry
+	19,  // 9: raftlock.link.v1.Up.beat:type_name -> raftlock.link.v1.Beat
+	23,  // 10: raftlock.link.v1.Up.propose:type_name -> raftlock.link.v1.Propose
+	25,  // 11: raftlock.link.v1.Up.query:type_name -> raftlock.link.v1.Query
+	20,  // 12: raftlock.link.v1.Beat.vitals:type_name -> raftlock.link.v1.Vitals
+	72,  // 13: raftlock.link.v1.Beat.preferred_wait_nanos:type_name -> raftlock.link.v1.Beat.PreferredWaitNanosEntry
+	21,  // 14: raftlock.link.v1.Vitals.tenant_port:type_name -> raftlock.link.v1.TenantPort
+	22,  // 15: raftlock.link.v1.TenantPort.problems:type_name -> raftlock.link.v1.TenantProblem
+	73,  // 16: raftlock.link.v1.Propose.command:type_name -> raftlock.command.v1.Command
+	24,  // 17: raftlock.link.v1.Propose.trace:type_name -> raftlock.link.v1.Trace
+	26,  // 18: raftlock.link.v1.Query.get:type_name -> raftlock.link.v1.GetLock
+	31,  // 19: raftlock.link.v1.Query.list:type_name -> raftlock.link.v1.ListLocks
+	32,  // 20: raftlock.link.v1.Query.sessions:type_name -> raftlock.link.v1.ListSessions
+	27,  // 21: raftlock.link.v1.Query.watch:type_name -> raftlock.link.v1.WatchLocks
+	17,  // 22: raftlock.link.v1.Query.tenant:type_name -> raftlock.link.v1.GetTenant
+	28,  // 23: raftlock.link.v1.WatchLocks.after:type_name -> raftlock.link.v1.Position
+	28,  // 24: raftlock.link.v1.WatchLocks.up_to:type_name -> raftlock.link.v1.Position
+	30,  // 25: raftlock.link.v1.LockChanges.changes:type_name -> raftlock.link.v1.LockChange
+	28,  // 26: raftlock.link.v1.LockChanges.position:type_name -> raftlock.link.v1.Position
+	28,  // 27: raftlock.link.v1.LockChange.position:type_name -> raftlock.link.v1.Position
+	3,   // 28: raftlock.link.v1.LockChange.what:type_name -> raftlock.link.v1.LockChange.What
+	74,  // 29: raftlock.link.v1.LockChange.holder:type_name -> raftlock.command.v1.Holder
+	75,  // 30: raftlock.link.v1.LockChange.gone:type_name -> raftlock.command.v1.Gone
+	76,  // 31: raftlock.link.v1.LockChange.ended:type_name -> raftlock.command.v1.EndReason
+	77,  // 32: raftlock.link.v1.ListLocks.metadata:type_name -> raftlock.command.v1.Pair
+	34,  // 33: raftlock.link.v1.Down.beat:type_name -> raftlock.link.v1.BeatAnswer
+	35,  // 34: raftlock.link.v1.Down.proposed:type_name -> raftlock.link.v1.Proposed
+	36,  // 35: raftlock.link.v1.Down.notice:type_name -> raftlock.link.v1.Notice
+	37,  // 36: raftlock.link.v1.Down.query:type_name -> raftlock.link.v1.QueryAnswer
+	0,   // 37: raftlock.link.v1.BeatAnswer.membership:type_name -> raftlock.link.v1.Membership
+	4,   // 38: raftlock.link.v1.Proposed.outcome:type_name -> raftlock.link.v1.Proposed.Outcome
+	78,  // 39: raftlock.link.v1.Proposed.result:type_name -> raftlock.command.v1.Result
+	24,  // 40: raftlock.link.v1.Proposed.holder:type_name -> raftlock.link.v1.Trace
+	74,  // 41: raftlock.link.v1.Proposed.held_by:type_name -> raftlock.command.v1.Holder
+	79,  // 42: raftlock.link.v1.Notice.standing:type_name -> raftlock.command.v1.Standing
+	76,  // 43: raftlock.link.v1.Notice.ended:type_name -> raftlock.command.v1.EndReason
+	40,  // 44: raftlock.link.v1.QueryAnswer.locks:type_name -> raftlock.link.v1.LockInfo
+	39,  // 45: raftlock.link.v1.QueryAnswer.sessions:type_name -> raftlock.link.v1.SessionInfo
+	29,  // 46: raftlock.link.v1.QueryAnswer.changes:type_name -> raftlock.link.v1.LockChanges
+	38,  // 47: raftlock.link.v1.QueryAnswer.counts:type_name -> raftlock.link.v1.LockCounts
+	16,  // 48: raftlock.link.v1.QueryAnswer.tenant:type_name -> raftlock.link.v1.TenantUse
+	80,  // 49: raftlock.link.v1.QueryAnswer.refusal:type_name -> raftlock.command.v1.Code
+	81,  // 50: raftlock.link.v1.SessionInfo.processes:type_name -> raftlock.command.v1.Process
+	74,  // 51: raftlock.link.v1.LockInfo.holder:type_name -> raftlock.command.v1.Holder
+	77,  // 52: raftlock.link.v1.LockInfo.metadata:type_name -> raftlock.command.v1.Pair
+	41,  // 53: raftlock.link.v1.LockInfo.held_by:type_name -> raftlock.link.v1.LockHolder
+	42,  // 54: raftlock.link.v1.LockInfo.queue:type_name -> raftlock.link.v1.LockWaiter
+	74,  // 55: raftlock.link.v1.LockHolder.holder:type_name -> raftlock.command.v1.Holder
+	74,  // 56: raftlock.link.v1.LockWaiter.waiter:type_name -> raftlock.command.v1.Holder
+	53,  // 57: raftlock.link.v1.Question.term:type_name -> raftlock.link.v1.Term
+	63,  // 58: raftlock.link.v1.Question.founding:type_name -> raftlock.link.v1.Founding
+	55,  // 59: raftlock.link.v1.Question.members:type_name -> raftlock.link.v1.Members
+	25,  // 60: raftlock.link.v1.Question.read:type_name -> raftlock.link.v1.Query
+	46,  // 61: raftlock.link.v1.Question.order:type_name -> raftlock.link.v1.Order
+	49,  // 62: raftlock.link.v1.Question.recovery:type_name -> raftlock.link.v1.Recovery
+	44,  // 63: raftlock.link.v1.Question.successors:type_name -> raftlock.link.v1.Successors
+	45,  // 64: raftlock.link.v1.Successors.successors:type_name -> raftlock.link.v1.Successor
+	5,   // 65: raftlock.link.v1.Successor.stage:type_name -> raftlock.link.v1.Successor.Stage
+	47,  // 66: raftlock.link.v1.Order.transfer:type_name -> raftlock.link.v1.Transfer
+	50,  // 67: raftlock.link.v1.Recovery.survey:type_name -> raftlock.link.v1.Survey
+	51,  // 68: raftlock.link.v1.Recovery.follow:type_name -> raftlock.link.v1.Follow
+	60,  // 69: raftlock.link.v1.RecoveryAnswer.term:type_name -> raftlock.link.v1.TermAnswer
+	62,  // 70: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
+	62,  // 71: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
+	58,  // 72: raftlock.link.v1.Term.candidate_members:type_name -> raftlock.link.v1.RaftServer
+	54,  // 73: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
+	58,  // 74: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
+	58,  // 75: raftlock.link.v1.MembersAnswer.others:type_name -> raftlock.link.v1.RaftServer
+	16,  // 76: raftlock.link.v1.MembersAnswer.tenants:type_name -> raftlock.link.v1.TenantUse
+	57,  // 77: raftlock.link.v1.MembersAnswer.tenant_links:type_name -> raftlock.link.v1.TenantLink
+	22,  // 78: raftlock.link.v1.MembersAnswer.tenant_problems:type_name -> raftlock.link.v1.TenantProblem
+	20,  // 79: raftlock.link.v1.RaftServer.vitals:type_name -> raftlock.link.v1.Vitals
+	60,  // 80: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
+	70,  // 81: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
+	56,  // 82: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
+	37,  // 83: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
+	48,  // 84: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
+	52,  // 85: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
+	44,  // 86: raftlock.link.v1.Answer.successors:type_name -> raftlock.link.v1.Successors
+	1,   // 87: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
+	62,  // 88: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
+	61,  // 89: raftlock.link.v1.TermAnswer.relay:type_name -> raftlock.link.v1.RelayOffer
+	66,  // 90: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
+	67,  // 91: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
+	68,  // 92: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
+	69,  // 93: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
+	65,  // 94: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
+	64,  // 95: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
+	6,   // 96: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
+	9,   // 97: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
+	43,  // 98: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
+	7,   // 99: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
+	11,  // 100: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
+	59,  // 101: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
+	8,   // 102: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
+	100, // [100:103] is the sub-list for method output_type
+	97,  // [97:100] is the sub-list for method input_type
+	97,  // [97:97] is the sub-list for extension type_name
+	97,  // [97:97] is the sub-list for extension extendee
+	0,   // [0:97] is the sub-list for field type_name
 }
 
 func init() { file_link_linkpb_link_proto_init() }
@@ -6898,18 +7146,18 @@ func file_link_linkpb_link_proto_init() {
 		(*Question_Order)(nil),
 		(*Question_Recovery)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[37].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[39].OneofWrappers = []any{
 		(*Order_Remove)(nil),
 		(*Order_FinishUpgrade)(nil),
 		(*Order_Transfer)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[40].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[42].OneofWrappers = []any{
 		(*Recovery_Survey)(nil),
 		(*Recovery_Follow)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[47].OneofWrappers = []any{}
 	file_link_linkpb_link_proto_msgTypes[49].OneofWrappers = []any{}
-	file_link_linkpb_link_proto_msgTypes[50].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[51].OneofWrappers = []any{}
+	file_link_linkpb_link_proto_msgTypes[52].OneofWrappers = []any{
 		(*Answer_Term)(nil),
 		(*Answer_Founding)(nil),
 		(*Answer_Members)(nil),
@@ -6917,7 +7165,7 @@ func file_link_linkpb_link_proto_init() {
 		(*Answer_Order)(nil),
 		(*Answer_Recovery)(nil),
 	}
-	file_link_linkpb_link_proto_msgTypes[54].OneofWrappers = []any{
+	file_link_linkpb_link_proto_msgTypes[56].OneofWrappers = []any{
 		(*Founding_Promise)(nil),
 		(*Founding_Abandon)(nil),
 		(*Founding_Start)(nil),
@@ -6928,8 +7176,8 @@ func file_link_linkpb_link_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_link_linkpb_link_proto_rawDesc), len(file_link_linkpb_link_proto_rawDesc)),
-			NumEnums:      6,
-			NumMessages:   64,
+			NumEnums:      7,
+			NumMessages:   66,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

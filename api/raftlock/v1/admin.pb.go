@@ -569,7 +569,11 @@ func (x *FollowResponse) GetClusterId() string {
 }
 
 type DisownRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Change nothing, and only answer what would happen.
+	Look bool `protobuf:"varint,1,opt,name=look,proto3" json:"look,omitempty"`
+	// Do not wait for the recovered cluster's leases. Danger: their locks can get a second holder.
+	Now           bool `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -604,12 +608,28 @@ func (*DisownRequest) Descriptor() ([]byte, []int) {
 	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
+func (x *DisownRequest) GetLook() bool {
+	if x != nil {
+		return x.Look
+	}
+	return false
+}
+
+func (x *DisownRequest) GetNow() bool {
+	if x != nil {
+		return x.Now
+	}
+	return false
+}
+
 type DisownResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The cluster that this agent ignores from now on.
-	ClusterId     string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The recovered cluster, which the old one ignores from now on. Of several, it names one.
+	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// Only with look: how long the call would wait for that cluster's leases.
+	LeaseLeftNanos uint64 `protobuf:"varint,2,opt,name=lease_left_nanos,json=leaseLeftNanos,proto3" json:"lease_left_nanos,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DisownResponse) Reset() {
@@ -647,6 +667,13 @@ func (x *DisownResponse) GetClusterId() string {
 		return x.ClusterId
 	}
 	return ""
+}
+
+func (x *DisownResponse) GetLeaseLeftNanos() uint64 {
+	if x != nil {
+		return x.LeaseLeftNanos
+	}
+	return 0
 }
 
 type SetVotersRequest struct {
@@ -2561,11 +2588,14 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\"/\n" +
 	"\x0eFollowResponse\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\x0f\n" +
-	"\rDisownRequest\"/\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"5\n" +
+	"\rDisownRequest\x12\x12\n" +
+	"\x04look\x18\x01 \x01(\bR\x04look\x12\x10\n" +
+	"\x03now\x18\x02 \x01(\bR\x03now\"Y\n" +
 	"\x0eDisownResponse\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"*\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12(\n" +
+	"\x10lease_left_nanos\x18\x02 \x01(\x04R\x0eleaseLeftNanos\"*\n" +
 	"\x10SetVotersRequest\x12\x16\n" +
 	"\x06voters\x18\x01 \x01(\rR\x06voters\"-\n" +
 	"\x11SetVotersResponse\x12\x18\n" +

@@ -85,8 +85,8 @@ type AdminClient interface {
 	// Follow takes this agent into the cluster that was recovered from its own. Safe to
 	// repeat.
 	Follow(ctx context.Context, in *FollowRequest, opts ...grpc.CallOption) (*FollowResponse, error)
-	// Disown lets this agent's Raft server vote in its old cluster, although a cluster was
-	// recovered from it. Safe to repeat.
+	// Disown keeps this agent's cluster, although another was recovered from it. It is refused
+	// while that one has a leader, and first waits until its leases have ended. Safe to repeat.
 	Disown(ctx context.Context, in *DisownRequest, opts ...grpc.CallOption) (*DisownResponse, error)
 	// ListTenantSidecars lists a tenant's sidecars that are connected to the leader, by name. It
 	// changes nothing. NOT_FOUND: the leader has no such tenant.
@@ -319,8 +319,8 @@ type AdminServer interface {
 	// Follow takes this agent into the cluster that was recovered from its own. Safe to
 	// repeat.
 	Follow(context.Context, *FollowRequest) (*FollowResponse, error)
-	// Disown lets this agent's Raft server vote in its old cluster, although a cluster was
-	// recovered from it. Safe to repeat.
+	// Disown keeps this agent's cluster, although another was recovered from it. It is refused
+	// while that one has a leader, and first waits until its leases have ended. Safe to repeat.
 	Disown(context.Context, *DisownRequest) (*DisownResponse, error)
 	// ListTenantSidecars lists a tenant's sidecars that are connected to the leader, by name. It
 	// changes nothing. NOT_FOUND: the leader has no such tenant.

@@ -1254,7 +1254,10 @@ type StatusResponse struct {
 	// they are not in the outlook, where scripts wait for pending changes to end.
 	Warnings []string `protobuf:"bytes,64,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// How many acquires wait in this agent, because the leader is busy. They are not among the waits.
-	Backlog       uint64 `protobuf:"varint,65,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	Backlog uint64 `protobuf:"varint,65,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	// A recovery has replaced this agent's cluster, and an administrator must choose between the two.
+	// doing says how. It does not help to start missing voters.
+	Replaced      bool `protobuf:"varint,70,opt,name=replaced,proto3" json:"replaced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1532,6 +1535,13 @@ func (x *StatusResponse) GetBacklog() uint64 {
 		return x.Backlog
 	}
 	return 0
+}
+
+func (x *StatusResponse) GetReplaced() bool {
+	if x != nil {
+		return x.Replaced
+	}
+	return false
 }
 
 // Tenant says how much of its quotas a tenant uses, as the leader counts.
@@ -2544,7 +2554,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\"\x0f\n" +
-	"\rStatusRequest\"\xdd\t\n" +
+	"\rStatusRequest\"\xf9\t\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x1b\n" +
@@ -2587,7 +2597,8 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\rtenants_fault\x18> \x01(\tR\ftenantsFault\x12+\n" +
 	"\x11critical_machines\x18? \x03(\tR\x10criticalMachines\x12\x1a\n" +
 	"\bwarnings\x18@ \x03(\tR\bwarnings\x12\x18\n" +
-	"\abacklog\x18A \x01(\x04R\abacklogB\x12\n" +
+	"\abacklog\x18A \x01(\x04R\abacklog\x12\x1a\n" +
+	"\breplaced\x18F \x01(\bR\breplacedB\x12\n" +
 	"\x10_state_max_bytes\"\xf7\x02\n" +
 	"\x06Tenant\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +

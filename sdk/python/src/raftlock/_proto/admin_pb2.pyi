@@ -20,14 +20,20 @@ class AskReleaseResponse(_message.Message):
     def __init__(self, held: bool = ...) -> None: ...
 
 class DisownRequest(_message.Message):
-    __slots__ = []
-    def __init__(self) -> None: ...
+    __slots__ = ["look", "now"]
+    LOOK_FIELD_NUMBER: _ClassVar[int]
+    NOW_FIELD_NUMBER: _ClassVar[int]
+    look: bool
+    now: bool
+    def __init__(self, look: bool = ..., now: bool = ...) -> None: ...
 
 class DisownResponse(_message.Message):
-    __slots__ = ["cluster_id"]
+    __slots__ = ["cluster_id", "lease_left_nanos"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    LEASE_LEFT_NANOS_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
-    def __init__(self, cluster_id: _Optional[str] = ...) -> None: ...
+    lease_left_nanos: int
+    def __init__(self, cluster_id: _Optional[str] = ..., lease_left_nanos: _Optional[int] = ...) -> None: ...
 
 class DrainRequest(_message.Message):
     __slots__ = ["cancel", "poll", "revoke"]

@@ -306,7 +306,7 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ["agent", "backlog", "behind", "certificate_expires_unix_nanos", "cluster_id", "cluster_version", "cluster_version_possible", "critical_machines", "doing", "draining", "has_quorum", "holds", "kernel_limits", "keys", "leader_id", "leader_name", "nodes", "outlook", "own_tenant", "plaintext", "quorum_size", "reach", "server_id", "sessions", "starting", "state_bytes", "state_max_bytes", "tenants", "tenants_fault", "term", "totals", "version", "voters_wanted", "waits", "warnings"]
+    __slots__ = ["agent", "backlog", "behind", "certificate_expires_unix_nanos", "cluster_id", "cluster_version", "cluster_version_possible", "critical_machines", "doing", "draining", "has_quorum", "holds", "kernel_limits", "keys", "leader_id", "leader_name", "nodes", "outlook", "own_tenant", "plaintext", "quorum_size", "reach", "replaced", "server_id", "sessions", "starting", "state_bytes", "state_max_bytes", "tenants", "tenants_fault", "term", "totals", "version", "voters_wanted", "waits", "warnings"]
     AGENT_FIELD_NUMBER: _ClassVar[int]
     BACKLOG_FIELD_NUMBER: _ClassVar[int]
     BEHIND_FIELD_NUMBER: _ClassVar[int]
@@ -329,6 +329,7 @@ class StatusResponse(_message.Message):
     PLAINTEXT_FIELD_NUMBER: _ClassVar[int]
     QUORUM_SIZE_FIELD_NUMBER: _ClassVar[int]
     REACH_FIELD_NUMBER: _ClassVar[int]
+    REPLACED_FIELD_NUMBER: _ClassVar[int]
     SERVER_ID_FIELD_NUMBER: _ClassVar[int]
     SESSIONS_FIELD_NUMBER: _ClassVar[int]
     STARTING_FIELD_NUMBER: _ClassVar[int]
@@ -364,6 +365,7 @@ class StatusResponse(_message.Message):
     plaintext: bool
     quorum_size: int
     reach: _session_pb2.Reason
+    replaced: bool
     server_id: str
     sessions: int
     starting: str
@@ -377,7 +379,7 @@ class StatusResponse(_message.Message):
     voters_wanted: int
     waits: int
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, agent: _Optional[str] = ..., version: _Optional[str] = ..., server_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., doing: _Optional[str] = ..., reach: _Optional[_Union[_session_pb2.Reason, str]] = ..., leader_id: _Optional[str] = ..., leader_name: _Optional[str] = ..., term: _Optional[int] = ..., quorum_size: _Optional[int] = ..., has_quorum: bool = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., behind: _Optional[int] = ..., outlook: _Optional[_Iterable[str]] = ..., cluster_version: _Optional[int] = ..., cluster_version_possible: _Optional[int] = ..., voters_wanted: _Optional[int] = ..., draining: bool = ..., keys: _Optional[_Iterable[_Union[Key, _Mapping]]] = ..., plaintext: bool = ..., certificate_expires_unix_nanos: _Optional[int] = ..., starting: _Optional[str] = ..., kernel_limits: _Optional[_Iterable[str]] = ..., totals: _Optional[_Union[Totals, _Mapping]] = ..., state_bytes: _Optional[int] = ..., state_max_bytes: _Optional[int] = ..., own_tenant: _Optional[_Union[OwnTenant, _Mapping]] = ..., tenants: _Optional[_Iterable[_Union[Tenant, _Mapping]]] = ..., tenants_fault: _Optional[str] = ..., critical_machines: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., backlog: _Optional[int] = ...) -> None: ...
+    def __init__(self, agent: _Optional[str] = ..., version: _Optional[str] = ..., server_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., doing: _Optional[str] = ..., reach: _Optional[_Union[_session_pb2.Reason, str]] = ..., leader_id: _Optional[str] = ..., leader_name: _Optional[str] = ..., term: _Optional[int] = ..., quorum_size: _Optional[int] = ..., has_quorum: bool = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., behind: _Optional[int] = ..., outlook: _Optional[_Iterable[str]] = ..., cluster_version: _Optional[int] = ..., cluster_version_possible: _Optional[int] = ..., voters_wanted: _Optional[int] = ..., draining: bool = ..., keys: _Optional[_Iterable[_Union[Key, _Mapping]]] = ..., plaintext: bool = ..., certificate_expires_unix_nanos: _Optional[int] = ..., starting: _Optional[str] = ..., kernel_limits: _Optional[_Iterable[str]] = ..., totals: _Optional[_Union[Totals, _Mapping]] = ..., state_bytes: _Optional[int] = ..., state_max_bytes: _Optional[int] = ..., own_tenant: _Optional[_Union[OwnTenant, _Mapping]] = ..., tenants: _Optional[_Iterable[_Union[Tenant, _Mapping]]] = ..., tenants_fault: _Optional[str] = ..., critical_machines: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., backlog: _Optional[int] = ..., replaced: bool = ...) -> None: ...
 
 class Tenant(_message.Message):
     __slots__ = ["memory_bytes", "memory_bytes_max", "name", "refusals", "requests", "requests_per_second_max", "sidecars", "sidecars_max"]
