@@ -205,6 +205,9 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, li
 		obstacle = fmt.Sprintf("cannot connect to the leader %s at %s", cmp.Or(a.nameOf(id), id), newest.LeaderAddress)
 	} else if id == "" && a.Sessions().ReachAge() >= electionOverdue {
 		obstacle = stuckElection(members.Servers)
+		if len(members.Servers) == 0 && (newest.Member || informed != "") && newestLog == (consensus.LogEnd{}) {
+			obstacle = "no voter that answers has a log: see docs/repair.md#if-the-cluster-never-had-a-leader"
+		}
 	}
 	return causes, obstacle
 }
