@@ -37,7 +37,7 @@ func TestDefaults(t *testing.T) {
 }
 
 func TestValuesForPlatforms(t *testing.T) {
-	all := render(t, api, everything, "--values=testdata/platforms.yaml", "--set-json=tenants.bank={}")
+	all := render(t, api, everything, "--values=testdata/platforms.yaml", "--set-json=tenants.bank={},metricsNamespaces=[]")
 	members := []string{`"shared-volume"`, `"/shared-path"`}
 	has(t, all[voters].Spec, append(members, "!runAsUser", "!runAsGroup", "!fsGroup", `"runAsNonRoot":true`, `"serviceAccountName":"account"`,
 		`"topologyKey":"kubernetes.io/hostname","whenUnsatisfiable":"DoNotSchedule"`, "nodeAffinity", "podAntiAffinity", "!sidecar-",

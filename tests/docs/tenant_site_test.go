@@ -33,7 +33,7 @@ type siteHost struct {
 func newTenantSite(t *testing.T) *tenantSite {
 	s := &tenantSite{t: t, cluster: devagent.StartCluster(t, devagent.Config{Bin: bin}), address: devagent.OwnAddress(), values: examples{}}
 	s.server, s.shop = s.newHost("n1"), s.newHost("web")
-	s.server.add("sidecar.yaml", fmt.Sprintf("bind: %s\nexpect: 1\ngossip-port: 17946\npeer-port: 17950\nkey-file: %s\n", s.address, makeKey(t, s.server.etc)))
+	s.server.add("sidecar.yaml", fmt.Sprintf("bind: %s\nexpect: 1\njoin-only: false\ngossip-port: 17946\npeer-port: 17950\nkey-file: %s\n", s.address, makeKey(t, s.server.etc)))
 	s.server.add("sidecar.yaml", fmt.Sprintf("audit-log: %s\nmetrics-addr: %s:17952\n", s.path("audit.log"), s.address))
 	return s
 }
