@@ -44,8 +44,8 @@ func (a *Agent) Acquire(ctx context.Context, r *raftlockv1.AcquireRequest) (*raf
 		ttl = time.Duration(*r.TtlNanos)
 	}
 	c := l.holder
-	if c == nil || c.owner != r.Owner {
-		c = &claim{owner: r.Owner, priority: r.Priority}
+	if c == nil || c.owner != r.Owner || c.request != r.RequestId {
+		c = &claim{owner: r.Owner, request: r.RequestId, priority: r.Priority}
 		if !a.take(c, r.Lock, r.GetWaitNanos() == 0) && !a.turn(ctx, l, c, time.Duration(r.GetWaitNanos())) {
 			return nil, refused(codes.Aborted, raftlockv1.Reason_REASON_HELD, "somebody else holds it")
 		}
@@ -115,7 +115,7 @@ func (a *Agent) heldBy(name, owner string, token uint64) (*claim, error) {
 	switch {
 	case c == nil:
 		return nil, refused(codes.FailedPrecondition, raftlockv1.Reason_REASON_NOT_HELD, "nobody holds it")
-	case c.owner != owner:
+	case c.owner != cmp.Or(owner, c.owner):
 		return nil, refused(codes.PermissionDenied, raftlockv1.Reason_REASON_NOT_OWNER, "somebody else holds it")
 	case c.token != cmp.Or(token, c.token):
 		return nil, refused(codes.FailedPrecondition, raftlockv1.Reason_REASON_STALE_TOKEN, "it is held under another token")

@@ -34,6 +34,7 @@ var mayBeEmpty = map[string][]string{
 	"raftlock hold":                {"owner", "request-id"},
 	"raftlock ls":                  {"after", "owner", "pattern", "user"},
 	"raftlock members":             {"admin-socket", "tenant"},
+	"raftlock release":             {"owner"},
 	"raftlock renew":               {"owner"},
 	"raftlock snapshot restore":    {"admin-socket"},
 	"raftlock snapshot save":       {"admin-socket"},

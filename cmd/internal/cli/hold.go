@@ -3,9 +3,8 @@
 package cli
 
 import (
-	"cmp"
 	"context"
-	"crypto/rand"
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"strconv"
@@ -26,15 +25,13 @@ func newHold(g *global) *cobra.Command {
 		Use:   "hold --pid PID NAME",
 		Short: "Hold a lock until a process exits",
 		Long: `Acquire the lock, print its fencing token and return. A background holder renews the lock
-until PID exits; if that holder is killed, the lock expires after its TTL. Repeating it
-for the same PID is safe, but prints a warning: in a subshell, $$ is still the script's PID.
+until PID exits; if that holder is killed, the lock expires after its TTL. A second call
+is refused or waits, even for the same PID. In a subshell, $$ is still the script's PID.
 
 Prefer raftlock run. Here only the token protects you if the lock is lost, and children of PID
-can outlive the lock. To release early, set a unique --owner and use raftlock release:
-jobs with the same owner share the lock, and the first to end releases it.`,
+can outlive the lock. To release early, use raftlock release with the token.`,
 		Example: `  token=$(raftlock hold --pid $$ deploy --wait 1m) || exit
-  raftlock hold --pid $$ --owner "deploy-$BUILD" deploy || exit
-  raftlock release --owner "deploy-$BUILD" deploy`,
+  raftlock release deploy --token "$token"`,
 		Args:              oneLock,
 		ValidArgsFunction: g.lockNames,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -45,34 +42,36 @@ jobs with the same owner share the lock, and the first to end releases it.`,
 	f.SortFlags = false
 	f.IntVar(&pid, "pid", 0, "process to watch; $$ is this shell (required)")
 	_ = cmd.MarkFlagRequired("pid") // fails only for an unknown flag
-	f.StringVar(&a.req.Owner, "owner", "", "holder's name (default: unique to PID)")
 	a.addFlags(f)
 	return cmd
 }
 
 // runFor takes the lock, starts the background holder, and prints the token.
 func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
+	if pid == os.Getpid() {
+		return exit(exitcode.Usage, fmt.Errorf("--pid %d is this command itself, so the lock would be released at once; pass a process that lives as long as the work: "+
+			"in a subshell, set me=$BASHPID outside $(...), or use raftlock run", pid))
+	}
 	process, err := runner.OpenProcess(pid)
 	if err != nil {
 		return exit(exitcode.Usage, fmt.Errorf("--pid %d: %w; pass the ID of a running process, such as $$ in a shell", pid, err))
 	}
 	living, done := process.While(cmd.Context())
 	defer done()
-	if !cmd.Flags().Changed("owner") {
-		if a.req.Owner, err = runner.NameProcess(pid); err != nil {
-			return exit(exitcode.Usage, fmt.Errorf("%w; choose a name for the lock's holder with --owner", err))
-		}
+	a.chooseRequestID()
+	if a.req.Owner == "" {
+		a.req.Owner = holdOwner(pid, a.req.RequestID)
 	}
 	a.describe(cmd, pid)
-	useless := uselessPID(pid)
+	endsContainer := runner.EndsItsContainer(pid)
 	a.granted = func(ctx context.Context, c *raftlock.Client, l raftlock.PlainLock) error {
 		err := runner.BackgroundHolder{
 			Socket: a.socket, Lock: l.Name, Owner: l.Owner, Token: l.Token, TTL: l.TTL, Deadline: l.Deadline,
 		}.Start([]string{"/proc/self/exe", holderCommand}, process)
 		if err == nil {
-			warn(cmd, useless)
-			if heldEarlier(ctx, c, l, a.req.Metadata) {
-				warn(cmd, sharedText(l, cmd.Flags().Changed("owner")))
+			if endsContainer {
+				warn(cmd, fmt.Sprintf("--pid %d is a container's main process, whose exit kills the background holder, "+
+					"so the lock will stay taken until its TTL ends; use raftlock run", pid))
 			}
 			return nil
 		}
@@ -89,23 +88,20 @@ func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
 	return err
 }
 
-// requestKey is the key of the request id in the metadata.
-const requestKey = "request-id"
+// holdOwner names the owner of one call of raftlock hold. The PID alone would not do: subshells share $$.
+func holdOwner(pid int, requestID string) string {
+	host, _ := os.Hostname() // it is only for people
+	sum := sha256.Sum256([]byte(requestID))
+	return fmt.Sprintf("pid:%d@%s/%x", pid, host, sum[:8])
+}
 
-// describe adds the process's PID and command name to the lock's metadata. If there is room, it also
-// adds the request id, by which heldEarlier knows this command's hold.
+// describe adds the process's PID and command name to the lock's metadata.
 func (a *acquisition) describe(cmd *cobra.Command, pid int) {
 	metadata := map[string]string{"pid": strconv.Itoa(pid)}
 	if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid)); err == nil {
 		metadata["command"] = strings.ToValidUTF8(strings.TrimSpace(string(name)), "")
 	}
-	metadata = a.metadata.mergeAndWarn(cmd, metadata)
-	a.req.RequestID = cmp.Or(a.req.RequestID, rand.Text())
-	size := metadataSize(metadata) + len(requestKey) + len(a.req.RequestID)
-	if _, given := metadata[requestKey]; !given && size <= metadataBytesMax {
-		metadata[requestKey] = a.req.RequestID
-	}
-	a.req.Metadata = metadata
+	a.req.Metadata = a.metadata.mergeAndWarn(cmd, metadata)
 }
 
 // holderCommand is the hidden command that runs a [runner.BackgroundHolder].

@@ -102,21 +102,21 @@ func TestHold(t *testing.T) {
 	awaitEnd(t, holder[0])
 }
 
-// Running the command again takes nothing away, and raftlock release ends the hold early.
+// A second call is refused, even for the same PID and owner. raftlock release ends a hold early.
 func TestHoldIsReleasedEarly(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
 	p := script(t, socket, `
-raftlock hold --pid $$ --ttl 600ms a; raftlock hold --pid $$ --ttl 600ms a
-raftlock hold --pid $$ --ttl 600ms --owner me b
-raftlock release b --owner me; echo "released $?"; exec sleep 60`)
-	for _, want := range []string{"1", "1", "2", "released 0"} {
+raftlock hold --pid $$ --ttl 600ms a; raftlock hold --pid $$ a; echo "again $?"
+raftlock hold --pid $$ --ttl 600ms --owner me b; raftlock hold --pid $$ --owner me b; echo "again $?"
+raftlock release b --token 2; echo "released $?"; exec sleep 60`)
+	for _, want := range []string{"1", "again 75", "2", "again 75", "released 0"} {
 		if got := p.line(); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	// The background holder of b notices it, and those of a go on.
-	for len(backgroundHolders(t, socket)) > 2 {
+	// The background holder of b notices it, and that of a goes on.
+	for len(backgroundHolders(t, socket)) > 1 {
 		awaitTimes(t, a, "renew a 1", count(a.Events(), "renew a 1")+1)
 	}
 	awaitTimes(t, a, "renew a 1", count(a.Events(), "renew a 1")+2)
@@ -127,6 +127,13 @@ raftlock release b --owner me; echo "released $?"; exec sleep 60`)
 	}
 	if n := count(a.Events(), "release b 2"); n != 1 {
 		t.Errorf("b was released %d times", n)
+	}
+}
+
+// So two calls also exclude each other before cluster version 5, where an owner's second acquire succeeds.
+func TestEachHoldHasItsOwnOwner(t *testing.T) {
+	if owner := holdOwner(7, "r1"); owner == holdOwner(7, "r2") || owner != holdOwner(7, "r1") {
+		t.Errorf("the owner %q does not follow the request id", owner)
 	}
 }
 
@@ -149,21 +156,21 @@ func TestHoldFails(t *testing.T) {
 	if err := gone.Run(); err != nil {
 		t.Fatal(err)
 	}
-	self := fmt.Sprint(os.Getpid())
+	parent := fmt.Sprint(os.Getppid())
 	for _, c := range []struct {
 		args []string
 		want int
 		says string
 	}{
 		{[]string{"a"}, 64, "--pid is missing"},
-		{[]string{"--pid", self}, 64, "one lock name"},
+		{[]string{"--pid", parent}, 64, "one lock name"},
 		{[]string{"--pid", "", "a"}, 64, "--pid"}, // an unset variable
 		{[]string{"--pid", "0", "a"}, 64, "pass the ID of a running process"},
 		{[]string{"--pid", "-1", "a"}, 64, "pass the ID of a running process"},
 		{[]string{"--pid", fmt.Sprint(gone.Process.Pid), "a"}, 64, "no such process; pass the ID of a running process, such as $$"},
-		{[]string{"--pid", self, "--owner=", "a"}, 64, "Owner must not be empty"},
-		{[]string{"--pid", self, "--wait", "-1s", "a"}, 64, "--wait must not be negative, got -1s"},
-		{[]string{"--pid", self, "--timeout", "50ms", "--socket", socket + "x", "a"}, 69, "is the agent running"},
+		{[]string{"--pid", fmt.Sprint(os.Getpid()), "a"}, 64, "is this command itself"},
+		{[]string{"--pid", parent, "--wait", "-1s", "a"}, 64, "--wait must not be negative, got -1s"},
+		{[]string{"--pid", parent, "--timeout", "50ms", "--socket", socket + "x", "a"}, 69, "is the agent running"},
 	} {
 		code, out, errs := typed(append([]string{"hold", "--socket", socket}, c.args...)...)
 		if code != c.want || out != "" || !strings.Contains(errs, c.says) {
@@ -175,7 +182,7 @@ func TestHoldFails(t *testing.T) {
 	}
 	a.OtherTakes("a")
 	for flags, want := range map[string]int{"": 75, "-E 9 -q": 9} {
-		code, out, errs := typed(append([]string{"hold", "--socket", socket, "--pid", self, "a"}, strings.Fields(flags)...)...)
+		code, out, errs := typed(append([]string{"hold", "--socket", socket, "--pid", parent, "a"}, strings.Fields(flags)...)...)
 		if code != want || out != "" || (errs == "") != strings.Contains(flags, "-q") {
 			t.Errorf("%q: %d, %q, %q", flags, code, out, errs)
 		}

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +17,7 @@ import (
 	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	"github.com/raftlock/raftlock/cmd/internal/runner"
+	"github.com/raftlock/raftlock/internal/plainowner"
 	"github.com/raftlock/raftlock/internal/traceparent"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
@@ -40,30 +43,32 @@ type acquisition struct {
 func newAcquire(g *global) *cobra.Command {
 	a := &acquisition{global: g}
 	cmd := g.addRequestFlags(&cobra.Command{
-		Use:   "acquire NAME --owner OWNER",
+		Use:   "acquire NAME",
 		Short: "Acquire a lock and print its fencing token",
 		Long: `Send the token with every write, and let the store refuse lower ones.
 
 The lock is held until raftlock release or until its TTL expires, even if your script
-dies; raftlock run frees it at once. Choose a unique owner: jobs with the same owner share
-the lock. Repeating the command renews the lock. See docs/shell.md.`,
-		Example: `  token=$(raftlock acquire deploy --owner "deploy-$BUILD" --wait 1m) || exit
-  lock=$(raftlock acquire deploy --owner "deploy-$BUILD" --json) || exit`,
+dies; raftlock run frees it at once. Only raftlock renew extends it: a second acquire is
+refused or waits, even with the same --owner. If the outcome is unknown, the error names
+the --request-id with which to repeat the command. See docs/shell.md.`,
+		Example: `  token=$(raftlock acquire deploy --wait 1m) || exit
+  lock=$(raftlock acquire deploy --shared --json) || exit`,
 		SuggestFor:        []string{"lock", "take", "get-lock"},
 		Args:              oneLock,
 		ValidArgsFunction: g.lockNames,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.req.Metadata = a.metadata.mergeAndWarn(cmd, nil)
+			a.chooseRequestID()
 			return a.run(cmd, args[0])
 		},
 	})
 	cmd.Flags().SortFlags = false
-	ownerFlag(cmd, &a.req.Owner)
 	a.addFlags(cmd.Flags())
 	return cmd
 }
 
 func (a *acquisition) addFlags(f *pflag.FlagSet) {
+	f.StringVar(&a.req.Owner, "owner", "", "holder's name (default: a unique one)")
 	durationVar(f, &a.req.TTL, "ttl", "", plainTTL, "lease duration; with --wait at least 1s; 0 means 30s, not forever")
 	durationVar(f, &a.req.Wait, "wait", "w", 0, "how long to wait for the lock")
 	conflictFlag(f, &a.conflict)
@@ -73,7 +78,24 @@ func (a *acquisition) addFlags(f *pflag.FlagSet) {
 	f.IntVar(&a.req.Permits, "permits", 0, "maximum holders; --json shows the permit's number")
 	durationVar(f, &a.req.HoldAtLeast, "hold-at-least", "", 0, "keep the lock this long, even if released earlier")
 	a.metadata.addTo(f, "`key=value` for raftlock get")
-	f.StringVar(&a.req.RequestID, "request-id", "", "lets a retry keep its place in the queue (docs/shell.md)")
+	f.StringVar(&a.req.RequestID, "request-id", "", "repeat the acquire with this id, and get its hold or its place in the queue")
+}
+
+// chooseRequestID fixes the id that all attempts of this command share.
+func (a *acquisition) chooseRequestID() { a.req.RequestID = cmp.Or(a.req.RequestID, rand.Text()) }
+
+// howToRepeat is the advice after an unknown outcome.
+func (a *acquisition) howToRepeat() string {
+	return "repeat the command with --request-id " + quoteName(a.req.RequestID)
+}
+
+// howToRelease is the advice for a lock whose token the caller has not been given.
+func howToRelease(l raftlock.PlainLock) string {
+	flags := fmt.Sprint("--token ", l.Token)
+	if l.Shared {
+		flags += " --owner " + quoteName(l.Owner)
+	}
+	return "the lock is held until its TTL ends: raftlock release frees it, with " + flags
 }
 
 // check refuses flags that contradict each other, before any request is sent.
@@ -132,14 +154,14 @@ func (a *acquisition) run(cmd *cobra.Command, lock string) error {
 }
 
 // awaitUnlessInterrupted is await, but a signal that arrives with the grant wins, as when a suspended
-// waiter is killed. The lock is not released, because the same owner may have held it before.
+// waiter is killed. The lock is not released, because an earlier command with this request id may use it.
 func (a *acquisition) awaitUnlessInterrupted(ctx context.Context, c *raftlock.Client, stderr io.Writer) (raftlock.PlainLock, error) {
 	signalled, done := interruptible(context.WithoutCancel(ctx))
 	l, err := a.await(ctx, c, stderr)
 	runner.FlushSignals()
 	done()
 	if by, ok := errors.AsType[interruptedBy](context.Cause(signalled)); ok && err == nil {
-		err = fmt.Errorf("acquire %q: %w; %q holds it until its TTL ends: repeat the command, or run raftlock release", l.Name, by, l.Owner)
+		err = fmt.Errorf("acquire %q: %w; %s", l.Name, by, howToRelease(l))
 	}
 	return l, withSignalStatus(signalled, err)
 }
@@ -169,7 +191,12 @@ func (a *acquisition) await(ctx context.Context, c *raftlock.Client, stderr io.W
 			return l, exit(exitcode.NotAcquired, explained{fmt.Sprintf("acquire %q: %s", a.req.Lock, blocked), err})
 		}
 	}
-	return l, adviseWait(adviseIfUnknown(err, fmt.Sprintf("%q may hold it: repeat the command, or run raftlock release", a.req.Owner)), a.req)
+	next := "it may be held: " + a.howToRepeat()
+	if failed, ok := errors.AsType[*exitError](err); ok {
+		failed.err = adviseIfUnknown(failed.err, next)
+		return l, failed
+	}
+	return l, adviseWait(adviseIfUnknown(err, next), a.req)
 }
 
 // explained wraps an error and replaces its message.
@@ -205,19 +232,19 @@ func adviseIfUnknown(err error, next string) error {
 func newRenew(g *global) *cobra.Command {
 	req := raftlock.PlainRenew{}
 	cmd := g.addRequestFlags(&cobra.Command{
-		Use:   "renew NAME --owner OWNER",
+		Use:   "renew NAME --token TOKEN",
 		Short: "Renew a lock from raftlock acquire, and print its token",
-		Long: `The token stays the same. The TTL can only rise, because other processes of OWNER may rely
-on it; to shorten it, release and acquire again. Safe to repeat.
+		Long: `The token stays the same. The TTL can only rise; to shorten it, release and acquire again.
+A shared lock needs its --owner too, which raftlock acquire --json prints. Safe to repeat.
 
-Exit status 76: OWNER does not hold the lock, or not with this token. Stop the work.`,
-		Example: `  raftlock renew deploy --owner "deploy-$BUILD" --token "$token" || exit
-  raftlock renew deploy --owner "deploy-$BUILD" --ttl 5m || exit`,
+Exit status 76: the lock is not held with this token. Stop the work.`,
+		Example: `  raftlock renew deploy --token "$token" || exit
+  raftlock renew deploy --token "$token" --ttl 5m || exit`,
 		Args:              oneLock,
 		ValidArgsFunction: g.lockNames,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Lock = args[0]
-			if err := checkToken(cmd, req.Token); err != nil {
+			if err := checkGrant(cmd, req.Owner, req.Token); err != nil {
 				return err
 			}
 			if err := checkTTL(req.TTL); err != nil {
@@ -229,42 +256,40 @@ Exit status 76: OWNER does not hold the lock, or not with this token. Stop the w
 			})
 		},
 	})
-	ownerFlag(cmd, &req.Owner)
+	grantFlags(cmd, &req.Owner, &req.Token)
 	durationVar(cmd.Flags(), &req.TTL, "ttl", "", 0, "new TTL; a shorter one is ignored with a warning")
-	tokenFlag(cmd, &req.Token)
 	return cmd
 }
 
 func newRelease(g *global) *cobra.Command {
 	req := raftlock.PlainRelease{}
 	cmd := g.addRequestFlags(&cobra.Command{
-		Use:   "release NAME --owner OWNER",
+		Use:   "release NAME --token TOKEN",
 		Short: "Release a lock from raftlock acquire or hold",
-		Long: `Prints nothing. Safe to repeat if each acquisition has a new OWNER. Otherwise a repeat can
-release a lock that OWNER has acquired again, even with --token.
+		Long: `Prints nothing. A shared lock needs its --owner too, which raftlock acquire --json prints.
+Safe to repeat, unless that owner may have taken the shared lock again.
 
-Exit status 76: OWNER did not hold the lock, or not with this token.`,
+Exit status 76: the lock was not held with this token.`,
 		SuggestFor: []string{"unlock", "free", "drop"},
-		Example: `  raftlock release deploy --owner "deploy-$BUILD" --token "$token"
-  trap 'raftlock release deploy --owner "deploy-$BUILD"' EXIT`,
+		Example: `  token=$(raftlock acquire deploy) || exit
+  trap 'raftlock release deploy --token "$token"' EXIT`,
 		Args:              oneLock,
 		ValidArgsFunction: g.lockNames,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Lock = args[0]
-			if err := checkToken(cmd, req.Token); err != nil {
+			if err := checkGrant(cmd, req.Owner, req.Token); err != nil {
 				return err
 			}
 			return g.call(cmd, 0, func(ctx context.Context, c *raftlock.Client) error {
 				l, err := c.Release(traceparent.Continue(ctx), req)
 				if err != nil || !g.json {
-					return adviseIfUnknown(err, "the lock may or may not have been released: check with raftlock get, or repeat the command with --token")
+					return adviseIfUnknown(err, "the lock may or may not have been released: repeat the command")
 				}
 				return printJSON(cmd.OutOrStdout(), l)
 			})
 		},
 	})
-	ownerFlag(cmd, &req.Owner)
-	tokenFlag(cmd, &req.Token)
+	grantFlags(cmd, &req.Owner, &req.Token)
 	return cmd
 }
 
@@ -288,29 +313,26 @@ func (g *global) printToken(cmd *cobra.Command, ttl, longer time.Duration, ask f
 			_, err = fmt.Fprintln(cmd.OutOrStdout(), l.Token)
 		}
 		if err != nil {
-			// Do not release the lock: the same owner may have held it before this command, and may
-			// still be using it.
-			return exit(exitcode.Output, fmt.Errorf("the output could not be written: %w; %q holds %q with token %d: raftlock release frees it", err, l.Owner, l.Name, l.Token))
+			// Do not release the lock: after a renewal or a repeated acquire, it is in use.
+			return exit(exitcode.Output, fmt.Errorf("the output could not be written: %w; %s", err, howToRelease(l)))
 		}
 		return nil
 	})
 }
 
-func ownerFlag(cmd *cobra.Command, owner *string) {
-	cmd.Flags().StringVar(owner, "owner", "", "holder's name (required)")
-	// MarkFlagRequired fails only for a flag that does not exist.
-	_ = cmd.MarkFlagRequired("owner")
+// grantFlags adds the flags that select the hold to renew or release.
+func grantFlags(cmd *cobra.Command, owner *string, token *uint64) {
+	cmd.Flags().Uint64Var(token, "token", 0, "fencing token of the hold")
+	cmd.Flags().StringVar(owner, "owner", "", "holder's name; needed only for a shared lock")
 }
 
-func tokenFlag(cmd *cobra.Command, token *uint64) {
-	cmd.Flags().Uint64Var(token, "token", 0, "only if held with this token")
-}
-
-// checkToken refuses --token 0, which no grant has. If a script's token variable is 0, that must
-// not mean "any token".
-func checkToken(cmd *cobra.Command, token uint64) error {
-	if token == 0 && cmd.Flags().Changed("token") {
+// checkGrant refuses a renewal or a release that could reach the hold of another run.
+func checkGrant(cmd *cobra.Command, owner string, token uint64) error {
+	switch {
+	case token == 0 && cmd.Flags().Changed("token"):
 		return exit(exitcode.Usage, errors.New("--token must be at least 1, got 0; raftlock get shows the token"))
+	case token == 0 && !plainowner.Generated(owner):
+		return exit(exitcode.Usage, errors.New("--token is missing: only the token tells this run's hold from another's; pass the one that raftlock acquire or hold printed"))
 	}
 	return nil
 }

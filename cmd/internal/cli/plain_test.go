@@ -16,9 +16,12 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/plainowner"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/needs"
 )
@@ -36,14 +39,26 @@ func TestPlainCommands(t *testing.T) {
 		lines []line
 	}{
 		{"a life", []line{
+			{"acquire a", 0, "1\n", ""},
+			{"acquire a", 75, "", "lock is held"},
+			{"renew a --token 1 --ttl 1m", 0, "1\n", ""},
+			{"release a --token 1", 0, "", ""},
+			{"release a --token 1", 76, "", "not held"},
+			{"renew a --token 1", 76, "", "take it again with raftlock acquire"},
+			{"acquire a", 0, "2\n", ""},
+		}},
+		{"two runs of one owner", []line{
 			{"acquire a --owner me", 0, "1\n", ""},
-			{"acquire a --owner me", 0, "1\n", ""}, // the lock is renewed
-			{"renew a --owner me --ttl 1m", 0, "1\n", ""},
-			{"renew a --owner me --token 1", 0, "1\n", ""},
+			{"acquire a --owner me", 75, "", "lock is held"},
+			{"renew a --owner me", 64, "", "--token is missing"},
+			{"release a --owner me", 64, "", "--token is missing"},
 			{"release a --owner me --token 1", 0, "", ""},
-			{"release a --owner me", 76, "", "not held"},
-			{"renew a --owner me", 76, "", "take it again with raftlock acquire"},
-			{"acquire a --owner me", 0, "2\n", ""},
+		}},
+		{"a repeat", []line{
+			{"acquire a --request-id r", 0, "1\n", ""},
+			{"acquire a --request-id r", 0, "1\n", ""},
+			{"acquire a --request-id s", 75, "", "lock is held"},
+			{"release a --owner " + plainowner.Of("r"), 0, "", ""},
 		}},
 		{"a rival", []line{
 			{"acquire a --owner me", 0, "1\n", ""},
@@ -51,14 +66,14 @@ func TestPlainCommands(t *testing.T) {
 			{"acquire a --owner you", 75, "", "(--wait 1m)"},
 			{"acquire a --owner you --wait 20ms", 75, "", "(more than --wait 20ms)"},
 			{"acquire a --owner you --wait 20ms", 75, "", "a longer --wait"},
-			{"renew a --owner you", 76, "", "not the owner"},
-			{"release a --owner you", 76, "", "not the owner"},
+			{"renew a --owner you --token 1", 76, "", "not the owner"},
+			{"release a --owner you --token 1", 76, "", "not the owner"},
 			{"renew a --owner me --token 9", 76, "", "stale token"},
-			{"release a --owner me", 0, "", ""},
+			{"release a --token 1", 0, "", ""},
 			{"acquire a --owner you --wait 20ms", 0, "2\n", ""},
 		}},
 		{"wrong use", []line{
-			{"acquire a", 64, "", "--owner"},
+			{"renew a", 64, "", "--token is missing"},
 			{"acquire --owner me", 64, "", "acquire takes one lock name"},
 			{"acquire a --owner me --ttl 1ms", 64, "", "--ttl must be between 200ms and 24h0m0s, got 1ms"},
 			{"acquire a --owner me --wait -1s", 64, "", "--wait must not be negative, got -1s"},
@@ -66,7 +81,7 @@ func TestPlainCommands(t *testing.T) {
 			{"acquire a --owner me --timeout 0", 64, "", "raftlock: --timeout must be positive, got 0s"},
 			{"renew a --owner me --token 0", 64, "", "--token must be at least 1, got 0"},
 			{"release a --owner me --token 0", 64, "", "--token must be at least 1, got 0"},
-			{"release a --owner=", 64, "", "Owner must not be empty"},
+			{"release a --owner=", 64, "", "--token is missing"},
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -83,15 +98,15 @@ func TestPlainCommands(t *testing.T) {
 
 func TestPlainCommandsAsJSON(t *testing.T) {
 	_, socket := startAgent(t)
-	for _, verb := range []string{"acquire", "renew", "release"} {
-		code, out, errs := typed(verb, "a", "--owner", "me", "--json", "--socket", socket)
+	for _, verb := range []string{"acquire --owner me", "renew --token 1", "release --token 1"} {
+		code, out, errs := typed(append(strings.Fields(verb), "a", "--json", "--socket", socket)...)
 		var l struct {
 			Name, Owner, TTL string
 			Token            uint64
 			Expires          time.Time `json:"expires_at"`
 		}
 		err := json.Unmarshal([]byte(out), &l)
-		if code != 0 || err != nil || l.Name != "a" || l.Owner != "me" || l.Token != 1 || l.TTL != "30s" || l.Expires.IsZero() != (verb == "release") {
+		if code != 0 || err != nil || l.Name != "a" || l.Owner != "me" || l.Token != 1 || l.TTL != "30s" || l.Expires.IsZero() != strings.HasPrefix(verb, "release") {
 			t.Errorf("%s: %d, %v, %s, %s", verb, code, err, out, errs)
 		}
 	}
@@ -114,7 +129,7 @@ func TestAcquireAsksForAll(t *testing.T) {
 		info.Metadata["job"] != "7" || info.Metadata["by"] != "me" {
 		t.Errorf("%d, %v, %s, %s", code, err, out, errs)
 	}
-	if code, _, errs := typed("release", "a", "--owner", "high", "--socket", socket); code != 0 {
+	if code, _, errs := typed("release", "a", "--token", "2", "--socket", socket); code != 0 {
 		t.Errorf("%d, %s", code, errs)
 	}
 	if got := first.line(); got != "3" {
@@ -131,7 +146,7 @@ func TestInterruptedAcquireLeavesTheQueue(t *testing.T) {
 	await(t, a, "wait a")
 	p.signal(syscall.SIGTERM)
 	p.exits(128 + 15)
-	p.says(`raftlock: acquire "a": interrupted (terminated); "me" may hold it`)
+	p.says(`raftlock: acquire "a": interrupted (terminated); it may be held: repeat the command with --request-id `)
 	if strings.Contains(p.stderr.String(), "is the agent running") {
 		t.Errorf("%q", p.stderr.String())
 	}
@@ -235,17 +250,53 @@ func TestUnansweredCommandsSayWhatMayBe(t *testing.T) {
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(server.Stop)
 	for _, c := range []struct{ verb, next string }{
-		{"acquire", `; "me" may hold it`},
-		{"renew", "; the lock may or may not have been renewed"},
-		{"release", "; the lock may or may not have been released"},
+		{"acquire", "; it may be held: repeat the command with --request-id "},
+		{"renew --token 1", "; the lock may or may not have been renewed"},
+		{"release --token 1", "; the lock may or may not have been released"},
 	} {
-		code, out, errs := typed(c.verb, "a", "--owner", "me", "--timeout", "1s", "--socket", socket)
+		code, out, errs := typed(append(strings.Fields(c.verb), "a", "--timeout", "1s", "--socket", socket)...)
 		if code != 69 || out != "" || !strings.Contains(errs, "(applied: unknown)"+c.next) {
 			t.Errorf("%s: %d, %q, %q", c.verb, code, out, errs)
 		}
-		code, out, errs = typed(c.verb, "a", "--owner", "me", "--timeout", "50ms", "--socket", socket+"x")
+		code, out, errs = typed(append(strings.Fields(c.verb), "a", "--timeout", "50ms", "--socket", socket+"x")...)
 		if code != 69 || out != "" || strings.Contains(errs, "unknown") || strings.Contains(errs, c.next) || !strings.Contains(errs, "is the agent running") {
 			t.Errorf("%s, but nobody was asked: %d, %q, %q", c.verb, code, out, errs)
+		}
+	}
+}
+
+// unheard grants locks, but its answers never arrive.
+type unheard struct {
+	raftlockv1.UnimplementedRaftLockServer
+	agent raftlockv1.RaftLockServer
+}
+
+func (u unheard) Acquire(ctx context.Context, r *raftlockv1.AcquireRequest) (*raftlockv1.AcquireResponse, error) {
+	_, _ = u.agent.Acquire(ctx, r)
+	return nil, status.Error(codes.Unavailable, "the connection broke")
+}
+
+func TestAcquireIsRepeatedWithThePrintedID(t *testing.T) {
+	t.Parallel()
+	for _, flags := range []string{"", "--owner me", "--wait 100ms"} {
+		a, socket := startAgent(t)
+		listener, err := net.Listen("unix", socket+"u")
+		if err != nil {
+			t.Fatal(err)
+		}
+		server := grpc.NewServer()
+		raftlockv1.RegisterRaftLockServer(server, unheard{agent: a})
+		go func() { _ = server.Serve(listener) }()
+		t.Cleanup(server.Stop)
+		command := strings.Fields("acquire a " + flags)
+		first := start(t, socket+"u", append(command, "--timeout", "1m")...)
+		await(t, a, "grant a 1")
+		first.signal(syscall.SIGTERM)
+		first.exits(128 + 15)
+		advice := regexp.MustCompile(`--request-id \w+`).FindString(first.stderr.String())
+		code, out, errs := typed(append(command, strings.Fields(advice+" --socket "+socket)...)...)
+		if code != 0 || out != "1\n" {
+			t.Errorf("%q after %q: %d, %q, %q", flags, first.stderr.String(), code, out, errs)
 		}
 	}
 }
@@ -259,18 +310,18 @@ func TestPlainCommandsInAScript(t *testing.T) {
 	}
 	cmd := exec.CommandContext(patient(t), "bash", "-euc", `
 raftlock() { (exec -a raftlock "$SELF" "$@"); }
-token=$(raftlock acquire deploy --owner "deploy-$BUILD" --wait 1m) || exit
+token=$(raftlock acquire deploy --wait 1m) || exit
 echo "token $token"
 status=0; raftlock acquire deploy --owner other || status=$?
 echo "other $status"
-raftlock renew deploy --owner "deploy-$BUILD" --token "$token" > /dev/null
-raftlock release deploy --owner "deploy-$BUILD" --token "$token"
-status=0; raftlock renew deploy --owner "deploy-$BUILD" --token "$token" || status=$?
+raftlock renew deploy --token "$token" > /dev/null
+raftlock release deploy --token "$token"
+status=0; raftlock renew deploy --token "$token" || status=$?
 echo "late $status"
 status=0; raftlock release deploy --owner x --token "" || status=$?
 echo "empty $status"
 `)
-	cmd.Env = append(os.Environ(), "SELF="+self, "RAFTLOCK_SOCKET="+socket, "BUILD=7")
+	cmd.Env = append(os.Environ(), "SELF="+self, "RAFTLOCK_SOCKET="+socket)
 	out, err := cmd.Output()
 	if want := "token 1\nother 75\nlate 76\nempty 64\n"; err != nil || string(out) != want {
 		t.Errorf("%v: %q, want %q", err, out, want)
@@ -309,12 +360,12 @@ func TestPlainHoldsAreShown(t *testing.T) {
 func TestTTLOnlyRises(t *testing.T) {
 	_, socket := startAgent(t)
 	for _, c := range []struct{ args, says string }{
-		{"acquire --ttl 1h", ""},
-		{"renew --ttl 2s", `--ttl 2s is ignored: "a" keeps its TTL of 1h0m0s`},
-		{"acquire --ttl 2s", "only rises"},
-		{"acquire", ""},
-		{"renew", ""},
-		{"renew --ttl 2h", ""},
+		{"acquire --request-id r --ttl 1h", ""},
+		{"renew --token 1 --ttl 2s", `--ttl 2s is ignored: "a" keeps its TTL of 1h0m0s`},
+		{"acquire --request-id r --ttl 2s", "only rises"},
+		{"acquire --request-id r", ""},
+		{"renew --token 1", ""},
+		{"renew --token 1 --ttl 2h", ""},
 	} {
 		code, out, errs := typed(append(strings.Fields(c.args), "a", "--owner", "me", "--socket", socket)...)
 		if code != 0 || out != "1\n" || !strings.Contains(errs, c.says) || c.says == "" && errs != "" {
@@ -330,5 +381,5 @@ func TestAcquireWithoutAReaderSaysThatItHolds(t *testing.T) {
 	_ = p.out.Close()
 	p.begin()
 	p.exits(exitcode.Output)
-	p.says(`"me" holds "a" with token 1`)
+	p.says("raftlock release frees it, with --token 1")
 }

@@ -1,9 +1,7 @@
 package cli
 
 import (
-	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -20,7 +18,7 @@ const repeatPause = 100 * time.Millisecond
 
 // acquireOrWait is Client.Acquire, but a wait goes on when its agent stops, and when its grant has
 // expired while this process was paused. The wait's limit counts from the start. Every attempt has
-// the same owner and request id, so the wait keeps its place if its lease has lasted.
+// req's request id, which must be set, so the wait keeps its place if its lease has lasted.
 // refused is true while the agent's latest answer is QUEUE_FULL, as during a drain.
 func acquireOrWait(
 	ctx context.Context, c *raftlock.Client, req raftlock.PlainAcquire, refused *atomic.Bool,
@@ -28,7 +26,6 @@ func acquireOrWait(
 	if req.Wait == 0 {
 		return c.Acquire(traceparent.Continue(ctx), req)
 	}
-	req.RequestID = cmp.Or(req.RequestID, rand.Text())
 	until := time.Now().Add(req.Wait)
 	for repeated := false; ; repeated = true {
 		l, err := c.Acquire(traceparent.Continue(ctx), req)
@@ -41,7 +38,7 @@ func acquireOrWait(
 		case err == nil && (l.Valid() || time.Since(l.Expires)+l.TTL < req.HoldAtLeast):
 			return l, nil // if the lease has expired, the minimum time still excludes others, and would block a retry
 		case repeated && errors.Is(err, context.DeadlineExceeded):
-			return l, exit(exitcode.NotAcquired, fmt.Errorf("%w; the wait was interrupted, and %q may hold the lock: repeat the command, or run raftlock release", err, req.Owner))
+			return l, exit(exitcode.NotAcquired, fmt.Errorf("%w; the wait was interrupted", err))
 		case err == nil:
 			// If the agent reads another clock, the deadline counts from the start of the wait. A renewal shows
 			// whether the lock is still held.

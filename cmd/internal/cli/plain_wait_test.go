@@ -24,7 +24,7 @@ func TestWaitWithAnotherClock(t *testing.T) {
 		}
 		defer c.Close()
 		acquire := func(lock string, wait time.Duration) {
-			req := raftlock.PlainAcquire{Lock: lock, Owner: "me", TTL: time.Hour, Wait: wait}
+			req := raftlock.PlainAcquire{Lock: lock, RequestID: "r", TTL: time.Hour, Wait: wait}
 			l, err := acquireOrWait(patient(t), c, req, new(atomic.Bool))
 			if err != nil || !l.Valid() {
 				t.Errorf("%s, with a clock that differs by %v: valid %v, %v", lock, offset, l.Valid(), err)

@@ -26,7 +26,7 @@ func TestExamplesAreTaken(t *testing.T) {
 	if seen < 25 {
 		t.Errorf("only %d examples", seen)
 	}
-	for _, args := range [][]string{{"get", "a", "--frob"}, {"get"}, {"frob"}, {"acquire", "a"}, {}} {
+	for _, args := range [][]string{{"get", "a", "--frob"}, {"get"}, {"frob"}, {"hold", "a"}, {}} {
 		if reference.Taken(newRoot(), args) == nil {
 			t.Errorf("%q is taken", args)
 		}

@@ -9,8 +9,6 @@ import (
 	"syscall"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/raftlock/raftlock/tests/fakeagent"
 	"github.com/raftlock/raftlock/tests/needs"
 )
@@ -157,26 +155,11 @@ func TestHiddenLeftoverIsWaitedFor(t *testing.T) {
 	}
 }
 
-func hasPidfs() bool {
-	pidfd, err := unix.PidfdOpen(os.Getpid(), 0)
-	if err != nil {
-		return false
-	}
-	defer unix.Close(pidfd)
-	var fs unix.Statfs_t
-	return unix.Fstatfs(pidfd, &fs) == nil && fs.Type == unix.PID_FS_MAGIC
-}
-
 func TestHoldForAHiddenProcess(t *testing.T) {
 	t.Parallel()
 	a, socket := startAgent(t)
 	owner := start(t, socket, "run", "other", "--", "sh", "-c", "echo $$; exec sleep 60") // it belongs to root
 	p := underHidepid(t, socket, "hold", "--pid", owner.line(), "a")
-	if !hasPidfs() {
-		p.exits(64)
-		p.says("--owner")
-		return
-	}
 	p.exits(0)
 	a.OtherTakes("a")
 	owner.signal(syscall.SIGTERM)

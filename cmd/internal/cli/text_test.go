@@ -8,7 +8,6 @@ import (
 // If the arguments are wrong, the error names the help of the command that was typed.
 func TestWrongUseNamesTheWayOn(t *testing.T) {
 	for _, c := range []struct{ typed, want string }{
-		{"acquire deploy", "--owner is missing: a name of your choice for the lock's holder; raftlock acquire --help shows the usage"},
 		{"hold deploy", "--pid is missing: the process for which the lock is held, such as $$; raftlock hold --help shows the usage"},
 		{"hold --pid abc deploy", `invalid argument "abc" for "--pid" flag: "abc" is not a whole number; raftlock hold --help shows the usage`},
 		{"run --permits many p -- true", `"many" is not a whole number; raftlock run --help shows the usage`},
@@ -17,7 +16,7 @@ func TestWrongUseNamesTheWayOn(t *testing.T) {
 		{"run hello --tyr -- true", "unknown flag: --tyr; raftlock run --help shows the usage"},
 		{"--sokcet /s", "unknown flag: --sokcet; raftlock --help shows the usage"},
 		{"acquire a --owner me --ttl 100d", "--ttl must be between 200ms and 24h0m0s, got 2400h0m0s"},
-		{"renew a --owner me --ttl -1", "--ttl must be between 200ms and 24h0m0s, got -1s"},
+		{"renew a --token 1 --ttl -1", "--ttl must be between 200ms and 24h0m0s, got -1s"},
 		{"acquire a --owner me -E 300", "--conflict-exit-code: exit status must be between 0 and 255, got 300"},
 		{"acquire a --owner me --priority 99999999999", `"99999999999" is out of range; raftlock acquire --help shows the usage`},
 		{"acquire a --owner me --shared=ja", `"ja" is neither true nor false; raftlock acquire --help shows the usage`},

@@ -291,7 +291,7 @@ func TestTheWrongSocketIsNamed(t *testing.T) {
 	t.Parallel()
 	socket := serveNothing(t)
 	for command, code := range map[string]int{
-		"status": 2, "get a": 69, "ls": 69, "acquire a --owner o --wait 1m": 69, "release a --owner o": 69,
+		"status": 2, "get a": 69, "ls": 69, "acquire a --owner o --wait 1m": 69, "release a --token 1": 69,
 		"acquire a --owner o --shared": 75, "watch": 75, "history": 75, "run --try --timeout 2s a -- true": 75,
 	} {
 		p := start(t, socket, strings.Fields(command)...)

@@ -35,9 +35,9 @@ func TestIgnoredSocketIsWarnedOf(t *testing.T) {
 func TestTTLOfZeroIsWarnedOf(t *testing.T) {
 	_, socket := startAgent(t)
 	for _, c := range []struct{ command, says string }{
-		{"acquire --ttl 0", "raftlock: warning: --ttl 0 means the default of 30s, not forever; pass a TTL between 200ms and 24h0m0s\n"},
-		{"acquire", ""},
-		{"renew --ttl 0", ""},
+		{"acquire --request-id r --ttl 0", "raftlock: warning: --ttl 0 means the default of 30s, not forever; pass a TTL between 200ms and 24h0m0s\n"},
+		{"acquire --request-id r", ""},
+		{"renew --token 1 --ttl 0", ""},
 	} {
 		code, out, errs := typed(append(strings.Fields(c.command), "a", "--owner", "me", "--socket", socket)...)
 		if code != 0 || out != "1\n" || errs != c.says {

@@ -4,9 +4,7 @@ package runner
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
-	"fmt"
 	"os"
 	"strconv"
 	"sync"
@@ -88,44 +86,4 @@ func (p *Process) pollStat(ctx context.Context) {
 func hasEnded(pidfd uintptr) bool {
 	n, _ := unix.Poll([]unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}, 0)
 	return n > 0
-}
-
-// NameProcess returns a globally unique name for a process. A PID alone is not unique across hosts,
-// containers, reboots or PID reuse.
-func NameProcess(id int) (string, error) {
-	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil {
-		return "", err
-	}
-	space, err := os.Readlink("/proc/self/ns/pid") // such as "pid:[4026531836]"
-	if err != nil {
-		return "", err
-	}
-	unique, err := incarnation(id)
-	if err != nil {
-		return "", err
-	}
-	host, err := os.Hostname()
-	if err != nil {
-		return "", err
-	}
-	sum := sha256.Sum256([]byte(string(boot) + space + strconv.FormatUint(unique, 10)))
-	return fmt.Sprintf("pid:%d@%s/%x", id, host, sum[:8]), nil
-}
-
-// incarnation returns a number that tells a process from others that had its PID: its start time or,
-// if /proc hides it, the inode of its pidfd. That inode is unique from Linux 6.9.
-func incarnation(id int) (uint64, error) {
-	if process, ok := readStat(strconv.Itoa(id)); ok {
-		return process.started, nil
-	}
-	if pidfd, err := unix.PidfdOpen(id, 0); err == nil {
-		defer unix.Close(pidfd)
-		var fs unix.Statfs_t
-		var file unix.Stat_t
-		if unix.Fstatfs(pidfd, &fs) == nil && fs.Type == unix.PID_FS_MAGIC && unix.Fstat(pidfd, &file) == nil {
-			return file.Ino, nil
-		}
-	}
-	return 0, fmt.Errorf("cannot read /proc/%d/stat", id)
 }
