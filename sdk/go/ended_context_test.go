@@ -17,7 +17,7 @@ func TestEndedContextDoesNotBlameTheAgent(t *testing.T) {
 	for _, ctx := range []context.Context{cancelled, expired} {
 		var errs [5]error
 		_, errs[0] = client.Acquire(ctx, PlainAcquire{Lock: "a", Owner: "me"})
-		_, errs[1] = client.Renew(ctx, PlainRenew{Lock: "a", Owner: "me"})
+		_, errs[1] = client.Renew(ctx, PlainRenew{Lock: "a", Token: 7})
 		_, errs[2] = client.Release(ctx, release)
 		_, errs[3] = client.Get(ctx, "a")
 		_, errs[4] = client.Status(ctx)

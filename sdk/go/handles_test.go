@@ -277,17 +277,17 @@ func TestLockAgainAcrossTwoLocks(t *testing.T) {
 
 func TestPlainLockEndsWithItsRelease(t *testing.T) {
 	stale := refusalOf(t, codes.FailedPrecondition, "STALE_TOKEN", "no")
-	for _, token := range []uint64{0, 7} {
+	for _, owner := range []string{"", "me"} {
 		_, c := attend(t, nil, nil, stale, nil, nil)
 		first, err1 := c.Acquire(soon(t), PlainAcquire{Lock: "a", Owner: "me"})
-		renewed, err2 := c.Renew(soon(t), PlainRenew{Lock: "a", Owner: "me"})
+		renewed, err2 := c.Renew(soon(t), PlainRenew{Lock: "a", Token: 7})
 		if _, err := c.Release(soon(t), PlainRelease{Lock: "a", Owner: "me", Token: 6}); !errors.Is(err, ErrStaleToken) || !first.Valid() || !renewed.Valid() {
 			t.Errorf("after the release of another grant: %v, valid %v and %v", err, first.Valid(), renewed.Valid())
 		}
-		released, err3 := c.Release(soon(t), PlainRelease{Lock: "a", Owner: "me", Token: token})
+		released, err3 := c.Release(soon(t), PlainRelease{Lock: "a", Owner: owner, Token: 7})
 		anew, err4 := c.Acquire(soon(t), PlainAcquire{Lock: "a", Owner: "me"}) // with the same token, as for a shared lock
 		if err := errors.Join(err1, err2, err3, err4); err != nil || first.Valid() || renewed.Valid() || released.Valid() || !anew.Valid() {
-			t.Errorf("token %d: %v; valid: first %v, renewed %v, released %v, anew %v", token, err, first.Valid(), renewed.Valid(), released.Valid(), anew.Valid())
+			t.Errorf("owner %q: %v; valid: first %v, renewed %v, released %v, anew %v", owner, err, first.Valid(), renewed.Valid(), released.Valid(), anew.Valid())
 		}
 	}
 }
@@ -297,7 +297,7 @@ func TestPlainHoldsAreBounded(t *testing.T) {
 	for now := range time.Duration(1000) {
 		holds.track(PlainLock{Name: fmt.Sprint(now), Token: 1, Deadline: now + 10}, nil, now)
 	}
-	if n := len(holds.last); n < 10 || n > 20 {
+	if n := len(holds.last); n < 10 || n > 20 || len(holds.owners) != n {
 		t.Errorf("%d entries for 10 holds", n)
 	}
 }

@@ -81,7 +81,7 @@ func TestBadArgumentsOfAClient(t *testing.T) {
 		"Permits must be 1 to 4096, got -1":            acquire(PlainAcquire{Permits: -1}),
 		"HoldAtLeast must be 0 to 366 days, got -1s":   acquire(PlainAcquire{HoldAtLeast: -time.Second}),
 		`RequestID must be valid UTF-8, got "\xff"`:    acquire(PlainAcquire{RequestID: "\xff"}),
-		"Owner must not be empty":                      errorOf(c.Release(ctx, PlainRelease{Lock: "a"})),
+		"Token is missing":                             errorOf(c.Release(ctx, PlainRelease{Lock: "a"})),
 		"Filter.Limit must be 0 to 2147483647, got -1": errorOf(c.List(ctx, Filter{Limit: -1})),
 		`Filter.Owner must be valid UTF-8, got "\xff"`: errorOf(c.List(ctx, Filter{Owner: "\xff"})),
 		`after: "x" is not a position`:                 errorOf(watched(t, c, WatchFilter{After: "x"}, 1)),

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/raftlock/raftlock/internal/plainowner"
 	"github.com/raftlock/raftlock/tests/devagent"
 	"github.com/raftlock/raftlock/tests/needs"
 )
@@ -68,7 +69,8 @@ func TestWithoutAHostClock(t *testing.T) {
 	}
 	t.Setenv("RAFTLOCK_SOCKET", devagent.Start(t, bin).Socket)
 	in(t, dir, "./program")
-	for _, command := range []string{"status", "acquire a --owner me", "renew a --owner me", "get a", "ls", "release a --owner me"} {
+	owner := "--owner " + plainowner.Of("r")
+	for _, command := range []string{"status", "acquire a --request-id r", "renew a " + owner, "get a", "ls", "release a " + owner} {
 		in(t, dir, strings.Fields("./raftlock "+command)...)
 	}
 }

@@ -1,6 +1,7 @@
 package raftlock
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/plainowner"
 )
 
 // clerk answers requests without a session. For each request it uses the next of its
@@ -142,7 +144,7 @@ func TestPlainLockOfAnotherClock(t *testing.T) {
 		if got, err := c.Acquire(soon(t), PlainAcquire{Lock: "a", Owner: "me"}); err != nil || got.Deadline != want {
 			t.Errorf("acquired at %v: %v, %v", now, got.Deadline, err)
 		}
-		if got, err := c.Renew(soon(t), PlainRenew{Lock: "a", Owner: "me"}); err != nil || got.Deadline != want {
+		if got, err := c.Renew(soon(t), PlainRenew{Lock: "a", Token: 7}); err != nil || got.Deadline != want {
 			t.Errorf("renewed at %v: %v, %v", now, got.Deadline, err)
 		}
 	}
@@ -154,32 +156,30 @@ func TestPlainRequestsLeaveOut(t *testing.T) {
 	if _, err := c.Acquire(soon(t), PlainAcquire{Lock: "a", Owner: "me"}); err != nil {
 		t.Fatal(err)
 	}
-	if r := server.acquires[0]; r.TtlNanos != nil || r.WaitNanos != nil || r.RequestId != "" {
+	if r := server.acquires[0]; r.TtlNanos != nil || r.WaitNanos != nil {
 		t.Errorf("%v", r)
 	}
-	if _, err := c.Renew(soon(t), PlainRenew{Lock: "a", Owner: "me"}); err != nil {
+	if _, err := c.Renew(soon(t), PlainRenew{Lock: "a", Token: 7}); err != nil {
 		t.Fatal(err)
 	}
-	if r := server.renews[0]; r.TtlNanos != nil || r.Token != 0 {
+	if r := server.renews[0]; r.TtlNanos != nil {
 		t.Errorf("%v", r)
 	}
 }
 
-// If the connection breaks during a wait, the request is repeated with the same request
-// id. If the agent had died, this keeps the place in the queue.
-func TestPlainWaitIsRepeatedByItsName(t *testing.T) {
-	server, c := attend(t, errBroke, errBroke, nil)
-	if _, err := c.Acquire(soon(t), PlainAcquire{Lock: "a", Owner: "me", Wait: time.Minute}); err != nil {
-		t.Fatal(err)
-	}
-	first := server.acquires[0].RequestId
-	for _, r := range server.acquires {
-		if len(r.RequestId) != 32 || r.RequestId != first || r.GetWaitNanos() > 60e9 {
-			t.Errorf("%v", r)
+// After a broken connection, a try or a wait is repeated as the same acquire. The next call is another.
+func TestPlainAcquireKeepsItsRequestID(t *testing.T) {
+	for _, r := range []PlainAcquire{{Lock: "a"}, {Lock: "a", Owner: "me"}, {Lock: "a", Wait: time.Minute}} {
+		server, c := attend(t, errBroke, errBroke, nil, nil)
+		if err := errors.Join(errorOf(c.Acquire(soon(t), r)), errorOf(c.Acquire(soon(t), r))); err != nil {
+			t.Fatal(err)
 		}
-	}
-	if len(server.acquires) != 3 {
-		t.Errorf("%d requests", len(server.acquires))
+		for i, sent := range server.acquires {
+			if len(sent.RequestId) != 32 || (sent.RequestId == server.acquires[0].RequestId) != (i < 3) ||
+				sent.Owner != cmp.Or(r.Owner, plainowner.Of(sent.RequestId)) || sent.GetWaitNanos() > uint64(r.Wait) {
+				t.Errorf("%+v, request %d: %v", r, i, sent)
+			}
+		}
 	}
 }
 
@@ -257,27 +257,24 @@ func TestPlainRequestOverABrokenConnection(t *testing.T) {
 	}
 }
 
-// A release without a token must not be repeated after the connection broke. It may have
-// been applied, and the lock may have been granted to another process of the same owner
-// since. A repeated request would release that new grant before its holder deadline, while the
-// process still relies on it.
-func TestPlainReleaseWithoutATokenIsAskedOnce(t *testing.T) {
-	server, c := attend(t, errBroke, nil)
-	_, err := c.Release(soon(t), PlainRelease{Lock: "a", Owner: "me"})
-	var failed *Error
-	if !errors.Is(err, ErrCancelled) || !errors.As(err, &failed) || failed.Applied != AppliedUnknown || !strings.Contains(err.Error(), "(applied: unknown)") {
-		t.Errorf("%v", err)
+// Without its token, a late call could renew or release the hold of the owner's next run.
+func TestChosenOwnerNeedsTheToken(t *testing.T) {
+	server, c := attend(t, errBroke, nil, errBroke, nil)
+	for _, owner := range []string{"me", ""} {
+		for _, err := range []error{
+			errorOf(c.Renew(soon(t), PlainRenew{Lock: "a", Owner: owner})), errorOf(c.Release(soon(t), PlainRelease{Lock: "a", Owner: owner})),
+		} {
+			if !errors.Is(err, ErrInvalid) || len(server.renews)+len(server.releases) > 0 {
+				t.Fatalf("owner %q: %v", owner, err)
+			}
+		}
 	}
-	if n := len(server.releases); n != 1 {
-		t.Errorf("asked %d times", n)
-	}
-	// A release with a token is repeated, and so are requests that release nothing.
-	server, c = attend(t, errBroke, nil, errBroke, nil)
-	if _, err := c.Release(soon(t), PlainRelease{Lock: "a", Owner: "me", Token: 7}); err != nil || len(server.releases) != 2 {
-		t.Errorf("released: %v, asked %d times", err, len(server.releases))
-	}
-	if _, err := c.Renew(soon(t), PlainRenew{Lock: "a", Owner: "me"}); err != nil || len(server.renews) != 2 {
+	owner := plainowner.Of("r")
+	if _, err := c.Renew(soon(t), PlainRenew{Lock: "a", Owner: owner}); err != nil || len(server.renews) != 2 {
 		t.Errorf("renewed: %v, asked %d times", err, len(server.renews))
+	}
+	if _, err := c.Release(soon(t), PlainRelease{Lock: "a", Owner: owner}); err != nil || len(server.releases) != 2 {
+		t.Errorf("released: %v, asked %d times", err, len(server.releases))
 	}
 }
 

@@ -108,7 +108,7 @@ def take_away(client, name):
     """End the hold behind the back of the lock object."""
     holder = client.get(name).holder
     if not holder.session:
-        client.release(name, holder.owner)
+        client.release(name, holder.owner, token=holder.token)
     for session in client._sessions.sessions:
         session.close(30)
     eventually(lambda: not client.get(name).held)

@@ -43,7 +43,7 @@ def test_a_copied_election_is_another_candidate(client, clone):
 
 def test_a_copied_plain_lock_sees_the_release(client):
     copied = copy.deepcopy(client.acquire("copies/plain", "me"))
-    client.release("copies/plain", "me")
+    client.release("copies/plain", token=copied.token)
     assert not copied.valid()
 
 

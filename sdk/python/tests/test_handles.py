@@ -281,11 +281,12 @@ def test_a_program_that_closes_before_exec_gets_its_lock_again(agent):
 def test_a_plain_lock_is_invalid_once_this_process_releases_it(agent, client, shared):
     name = f"handles/plain/{shared}"
     for with_token in (True, False):
-        first = client.acquire(name, "me", shared=shared)
-        renewed = client.renew(name, "me")
+        first = client.acquire(name, "me" if with_token else "", shared=shared)
+        owner = first.owner if shared or not with_token else ""
+        renewed = client.renew(name, owner, token=first.token)
         with pytest.raises(raftlock.RaftLockError):
-            client.release(name, "me", token=first.token + 1)
+            client.release(name, first.owner, token=first.token + 1)
         assert (first.valid(), renewed.valid()) == (True, True)
         with raftlock.Client(agent.socket) as other:
-            other.release(name, "me", token=first.token if with_token else 0)
+            other.release(name, owner, token=first.token if with_token else 0)
         assert (first.valid(), renewed.valid()) == (False, False)

@@ -32,7 +32,7 @@ BAD = {
         ["ttl", "wait", "expiring", "hold_at_least", "hold_at_most"], (*TIME, -1, math.inf, 10**400)
     ),
     **dict.fromkeys(["within", "grace", "seconds"], (*TIME, -1, None)),
-    **dict.fromkeys(["owner", "why", "value", "prefix", "pattern", "after"], TEXT),
+    **dict.fromkeys(["owner", "request_id", "why", "value", "prefix", "pattern", "after"], TEXT),
     **dict.fromkeys(["shared", "reentrant", "stale", "people", "contested", "held", "lease_on_exit"], FLAG),
 }
 GOOD = {"name": "a", "names": ["a"], "owner": "me", "token": 1, "within": 1, "value": "", "metadata": {}}
@@ -91,6 +91,8 @@ def test_bad_arguments(kind, method):
         )
         good = {**GOOD, "seconds": 1, "work": print, "client": aio if kind.startswith("Async") else c}
         required = {name: good[name] for name, it in parameters(call).items() if it.default is it.empty}
+        if "token" in parameters(call):
+            required["token"] = good["token"]
         sent = c.agent.sent()
         for name in parameters(call).keys() - {"_clock"}:
             for bad in BAD[name]:
@@ -118,9 +120,10 @@ def test_every_time_can_be_a_timedelta(agent):
         assert next(client.watch(prefix="times/", timeout=half)).what == "taken"
         held.release(timeout=half)
         client.lock_all(["times/a", "times/b"], ttl=minute, timeout=half).release(timeout=half)
-        assert client.acquire("times/a", "me", ttl=half, wait=half, timeout=half).ttl == 30
-        assert client.renew("times/a", "me", ttl=minute, timeout=half).ttl == 60
-        client.release("times/a", "me", timeout=half)
+        plain = client.acquire("times/a", ttl=half, wait=half, timeout=half)
+        assert plain.ttl == 30
+        assert client.renew("times/a", token=plain.token, ttl=minute, timeout=half).ttl == 60
+        client.release("times/a", token=plain.token, timeout=half)
         election = raftlock.Election(client, "times/e", ttl=half)
         election.campaign("me", timeout=half)
         assert next(election.observe(timeout=half)).value == "me"

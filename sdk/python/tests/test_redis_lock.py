@@ -172,10 +172,11 @@ def test_waiting(client, timeout):
 
 def test_waiting_goes_on_when_the_agent_ends_it(client, monkeypatch):
     """An agent lets a request wait for a day at most."""
-    acquire, waits, got = client.acquire, [], []
+    acquire, waits, ids, got = client.acquire, [], set(), []
 
     def end_the_first(*args, **more):
         waits.append(more["wait"])
+        ids.add(more["request_id"])
         if len(waits) == 1:
             raise raftlock.HeldError("the wait is over")
         return acquire(*args, **more)
@@ -186,15 +187,16 @@ def test_waiting_goes_on_when_the_agent_ends_it(client, monkeypatch):
     with client.lock("redis/day", timeout=30):
         waiter.start()
         eventually(lambda: client.get("redis/day").waiters == 1)
-        assert waits == [24 * 3600, 24 * 3600]
+        assert (waits, len(ids)) == ([24 * 3600, 24 * 3600], 1)
     waiter.join(30)
     assert got == [True]
     lock.release()
 
 
 @pytest.mark.usefixtures("patient")
-def test_an_answer_that_is_lost(client, monkeypatch):
-    """The lock was granted, and nobody knows it. It must not stay taken for its whole timeout."""
+@pytest.mark.parametrize("blocking", [True, False])
+def test_an_answer_that_is_lost(client, monkeypatch, blocking):
+    """The lock was granted, and nobody knows it. A wait is taken back. A try stays, as in Redis."""
     acquire = client.acquire
 
     def acquire_in_vain(*args, **more):
@@ -203,8 +205,8 @@ def test_an_answer_that_is_lost(client, monkeypatch):
 
     monkeypatch.setattr(client, "acquire", acquire_in_vain)
     with pytest.raises(raftlock.WaitTimeout):
-        Lock(client, "redis/lost", timeout=3600).acquire(blocking=False)
-    assert not client.get("redis/lost").held
+        Lock(client, f"redis/lost/{blocking}", timeout=3600).acquire(blocking=blocking)
+    assert client.get(f"redis/lost/{blocking}").held != blocking
 
 
 @pytest.mark.parametrize("blocking", [True, False])

@@ -16,7 +16,7 @@ def work(n):
         seen.append(held.token)
 seen = []
 # The others wait for a plain lock: the client would warn if they waited 5 s for a handle of this process.
-client.acquire("greenlets", "first", ttl=60, wait=50)
+first = client.acquire("greenlets", ttl=60, wait=50)
 held = client.lock("greenlets/renewed", timeout=50)
 others = [threading.Thread(target=work, args=(n,)) for n in range(3)]
 for other in others:
@@ -27,7 +27,7 @@ while held.deadline < end:  # it is renewed while this greenlet sleeps
     time.sleep(0.01)
 assert held.valid() and not seen
 held.release()
-client.release("greenlets", "first", timeout=50)
+client.release("greenlets", token=first.token, timeout=50)
 for other in others:
     other.join()
 assert sorted(seen) == seen and len(seen) == 3

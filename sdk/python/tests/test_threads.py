@@ -66,11 +66,11 @@ def test_nothing_uses_the_default_executor(agent: Agent, tmp_path: Path) -> None
             for wait in (client.lock("threads/a", timeout=0), client.lock_all(["threads/a"], timeout=0)):
                 with pytest.raises(raftlock.WaitTimeout, match="with token"):
                     await wait
-            assert (await client.renew("threads/a", "me")).token == held.token
+            assert (await client.renew("threads/a", token=held.token)).token == held.token
             assert await client.check_token("threads/a", held.token)
             assert await client.ask_release("threads/a")
             assert [info.name async for info in client.locks(prefix="threads/")] == ["threads/a"]
-            await client.release("threads/a", "me")
+            await client.release("threads/a", token=held.token)
             assert not (await client.get("threads/a")).held
             assert (await client.status()).has_quorum
             with pytest.raises(raftlock.InvalidError):
@@ -95,9 +95,9 @@ def test_stuck_reads_delay_no_timeout_renewal_or_release(agent: Agent, gate: Gat
     async def main() -> None:
         async with raftlock.AsyncClient(agent.socket) as client:
             reads = asyncio.gather(*(client.get("threads/b", timeout=None) for _ in range(100)))
-            await client.acquire("threads/b", "me")
-            await client.renew("threads/b", "me")
-            await client.release("threads/b", "me")
+            held = await client.acquire("threads/b")
+            await client.renew("threads/b", token=held.token)
+            await client.release("threads/b", token=held.token)
             with pytest.raises(raftlock.WaitTimeout, match="earlier calls"):
                 await client.get("threads/b", timeout=0.1)
             eventually(lambda: len(gate.arrived) == _threads.THREADS_MAX)
@@ -117,8 +117,8 @@ def test_calls_in_a_row_reuse_their_threads(agent: Agent, monkeypatch: pytest.Mo
     async def main() -> None:
         async with raftlock.AsyncClient(agent.socket) as client:
             for _ in range(200):
-                await client.acquire("threads/reused", "me")
-                await client.release("threads/reused", "me")
+                held = await client.acquire("threads/reused")
+                await client.release("threads/reused", token=held.token)
                 await _threads.clean_up(lambda: None)
 
     monkeypatch.setattr(threading.Thread, "start", count)
@@ -158,9 +158,10 @@ def test_nothing_overtakes_the_release_of_a_cancelled_task(agent: Agent, gate: G
             first = await one.acquire(name, "me")
             with pytest.raises(TimeoutError):
                 async with asyncio.timeout(0):
-                    await one.release(name, "me", token=first.token)
+                    await one.release(name, token=first.token)
+            grant = {"token": first.token} if verb == "renew" else {"owner": "me"}
             with pytest.raises(raftlock.WaitTimeout, match="earlier release") as err:
-                await getattr(other, verb)(name, "me", timeout=0)
+                await getattr(other, verb)(name, **grant, timeout=0)
             assert err.value.applied == "no"
             with pytest.raises(raftlock.HeldError):
                 await other.acquire(name, "another owner")

@@ -150,10 +150,11 @@ def test_a_user_who_may_not_open_the_socket_is_told_at_once(tmp_path):
 
 @pytest.mark.parametrize("wait", [1e-9, 0.0002, 0.001])
 def test_a_short_wait_gets_a_free_plain_lock(client, wait):
-    assert client.acquire("short", "me", wait=wait).valid()
+    held = client.acquire("short", "me", wait=wait)
+    assert held.valid()
     with pytest.raises(raftlock.HeldError):
         client.acquire("short", "another", wait=wait)
-    client.release("short", "me")
+    client.release("short", token=held.token)
 
 
 @pytest.mark.parametrize("method", ["lock", "lock_all"])

@@ -205,28 +205,45 @@ def test_who_was_asked_and_left():
 
 
 def test_locks_without_a_session(client):
-    taken = client.acquire("plain", "cron", ttl=20, metadata={"k": "v"})
+    taken = client.acquire("plain", "cron", ttl=20, metadata={"k": "v"}, request_id="r")
     assert taken.valid()
     assert (taken.owner, taken.ttl, taken.permit) == ("cron", 20, None)
-    assert client.acquire("plain", "cron").token == taken.token
+    assert client.acquire("plain", "cron", request_id="r").token == taken.token
+    with pytest.raises(raftlock.HeldError):
+        client.acquire("plain", "cron")
+    for call in (client.renew, client.release):
+        with pytest.raises(raftlock.InvalidError, match="token is missing"):
+            call("plain", "cron")
+    assert taken.valid()
     with pytest.raises(raftlock.HeldError):
         client.acquire("plain", "other", wait=1)
     assert client.renew("plain", "cron", ttl=40, token=taken.token).ttl == 40
     assert client.release("plain", "cron", token=taken.token).token == taken.token
     with pytest.raises(raftlock.NotHeldError):
-        client.renew("plain", "cron")
+        client.renew("plain", token=taken.token)
     permit = client.acquire("plain/p", "cron", permits=2)
     assert permit.permit == 0
-    client.release("plain/p", "cron")
-    for bad in ({"owner": ""}, {"owner": "x", "ttl": 0.1}, {"owner": "x", "wait": -1}):
+    client.release("plain/p", token=permit.token)
+    for bad in ({"ttl": 0.1}, {"wait": -1}):
         with pytest.raises(raftlock.InvalidError):
             client.acquire("plain", **bad)
+
+
+def test_the_owner_follows_the_request_id(client):
+    """It has the same name as in the Go client, so the repeat may come from there."""
+    taken = client.acquire("named", request_id="r1")
+    assert taken.owner == "auto-82f3e9c695dc6b8d1b11818d"
+    assert client.acquire("named", request_id="r1").token == taken.token
+    with pytest.raises(raftlock.HeldError):
+        client.acquire("named")
+    client.release("named", taken.owner)
 
 
 def test_a_lock_without_a_session_and_another_clock(agent):
     """In a time namespace, the clock is another one than the agent's."""
     with raftlock.Client(agent.socket, _clock=lambda: boottime() - 60 * SECOND) as client:
-        for held in (client.acquire("clock", "cron", ttl=5), client.renew("clock", "cron")):
+        taken = client.acquire("clock", ttl=5)
+        for held in (taken, client.renew("clock", token=taken.token)):
             assert 0 < held.deadline - client._clock() / SECOND < 5
 
 

@@ -123,7 +123,7 @@ class AsyncClient:
     async def acquire(
         self,
         name: str,
-        owner: str,
+        owner: str = "",
         *,
         ttl: float | timedelta = 30.0,
         wait: float | timedelta = 0.0,
@@ -132,12 +132,13 @@ class AsyncClient:
         shared: bool = False,
         permits: int | None = None,
         hold_at_least: float | timedelta = 0.0,
+        request_id: str = "",
         timeout: float | timedelta | None = 10.0,
     ) -> PlainLock:
         """Take a lock that nothing renews; most programs should use `lock` instead.
 
         It calls Client.acquire in a thread of its own. Cancelling the task removes the request
-        from the queue, but can race with the grant, so the owner may still hold the lock.
+        from the queue, but can race with the grant, so the lock may be held until its TTL ends.
         """
 
         def call(abort: Abort) -> PlainLock:
@@ -152,6 +153,7 @@ class AsyncClient:
                     shared=shared,
                     permits=permits,
                     hold_at_least=hold_at_least,
+                    request_id=request_id,
                     timeout=timeout,
                 )
 
@@ -160,7 +162,7 @@ class AsyncClient:
     async def renew(
         self,
         name: str,
-        owner: str,
+        owner: str = "",
         *,
         ttl: float | timedelta | None = None,
         token: int = 0,
@@ -172,7 +174,7 @@ class AsyncClient:
         )
 
     async def release(
-        self, name: str, owner: str, *, token: int = 0, timeout: float | timedelta | None = 10.0
+        self, name: str, owner: str = "", *, token: int = 0, timeout: float | timedelta | None = 10.0
     ) -> PlainLock:
         """Release a lock that was taken by acquire. See Client.release.
 
@@ -180,6 +182,7 @@ class AsyncClient:
         acquire or a renewal of the lock for that owner: such a call waits, within its own timeout.
         """
         check_plain(name, owner, None)
+        owner = self._client._owner_of_grant(name, owner, token)
         release = self._submit(
             "release", lambda left: self._client.release(name, owner, token=token, timeout=left), timeout
         )

@@ -16,13 +16,24 @@ from raftlock._checks import (
     check_metadata,
     check_name,
     check_priority,
+    check_text,
     check_token,
 )
 from raftlock._clock import SECOND, Clock, to_seconds
 from raftlock._core.core import REDIAL_MAX, REDIAL_MIN
 from raftlock._core.ttls import NEVER
 from raftlock._errors import ClosedError, InvalidError, RaftLockError, WaitTimeout
-from raftlock._plain import PlainLock, await_releases, check_plain, note_grant, note_release, plain_lock
+from raftlock._plain import (
+    PlainLock,
+    await_releases,
+    check_grant,
+    check_plain,
+    generate_owner,
+    note_grant,
+    note_release,
+    owner_of,
+    plain_lock,
+)
 from raftlock._proto import admin_pb2, plain_pb2, read_pb2
 from raftlock._reads import LockInfo, Status, lock_info, status
 from raftlock._release_tracker import ReleaseTracker
@@ -52,7 +63,7 @@ class Calls:
     def acquire(
         self,
         name: str,
-        owner: str,
+        owner: str = "",
         *,
         ttl: float | timedelta = 30.0,
         wait: float | timedelta = 0.0,
@@ -61,22 +72,28 @@ class Calls:
         shared: bool = False,
         permits: int | None = None,
         hold_at_least: float | timedelta = 0.0,
+        request_id: str = "",
         timeout: float | timedelta | None = 10.0,
     ) -> PlainLock:
         """Take a lock that nothing renews; most programs should use `lock` instead.
 
         This call needs no session, and is for a program that exits while it holds the lock.
-        The lock belongs to `owner`, a name that you choose, and is free when its TTL ends unless
-        you call renew or release. If the owner holds the lock already, it is renewed and keeps
-        its token, so repeating the call is safe.
+        The lock is free when its TTL ends, unless you call renew or release. Another acquire is
+        refused or waits, even with the same owner.
+
+        owner: the name that others see. The default is a unique one.
+
+        request_id: identifies this acquire. A call with the same name, owner and request_id gets the same
+        hold, or the same place in the queue. Never use one id for two acquisitions. The default is a new one.
 
         wait: how many seconds to wait in the queue at most. With a wait, a TTL below one second
         is raised to one second.
 
         timeout: how long to wait for an agent and a leader, beyond `wait`.
 
-        Raises HeldError if somebody else holds the lock, RevokedError, WaitTimeout, and the other
-        errors of lock. If `applied` is "unknown", the owner may hold the lock.
+        Raises HeldError if another acquire holds the lock, RevokedError, WaitTimeout, and the other
+        errors of lock. If `applied` is "unknown", the lock may be held until its TTL ends. To find out,
+        pass a request_id and repeat the call.
         """
         terms = make_terms(shared, permits, hold_at_least).message
         nanos = check_plain(name, owner, ttl)
@@ -84,10 +101,12 @@ class Calls:
         wait = to_seconds("wait", wait)
         if not 0 <= wait * SECOND <= NEVER:
             raise InvalidError(f"wait must be finite and not negative, got {wait:g} seconds")
-        left, request_id = time_left(wait, self._clock), os.urandom(16).hex() if wait else ""
+        check_text("request_id", request_id)
+        request_id = request_id or os.urandom(16).hex()
+        owner, left = owner or generate_owner(request_id), time_left(wait, self._clock)
 
         def request() -> Any:
-            """Build one attempt. A retry waits the remaining time, and keeps its queue position by id."""
+            """Build one attempt. A retry waits the remaining time, and has the same id."""
             acquire = plain_pb2.AcquireRequest(
                 lock=name,
                 owner=owner,
@@ -108,7 +127,7 @@ class Calls:
     def renew(
         self,
         name: str,
-        owner: str,
+        owner: str = "",
         *,
         ttl: float | timedelta | None = None,
         token: int = 0,
@@ -116,35 +135,33 @@ class Calls:
     ) -> PlainLock:
         """Renew a lock that was taken by acquire, and return its new deadline.
 
-        Without a ttl it keeps its TTL. Without a token this renews whatever grant the owner has
-        now. Raises NotHeldError, NotOwnerError or StaleTokenError if the lock is not held any more.
+        Pass the lock's token, and for a shared lock also its owner. An owner that acquire has made needs
+        no token. Without a ttl the lock keeps its TTL.
+
+        Raises NotHeldError, NotOwnerError or StaleTokenError if the lock is not held any more.
         """
-        request = plain_pb2.RenewRequest(
-            lock=name, owner=owner, ttl_nanos=check_plain(name, owner, ttl), token=check_token(token)
-        )
+        nanos, owner = check_plain(name, owner, ttl), self._owner_of_grant(name, owner, token)
+        request = plain_pb2.RenewRequest(lock=name, owner=owner, ttl_nanos=nanos, token=token)
         end = end_time(timeout)
         self._await_releases(name, owner, end)
         return self._plain("renew", "Renew", name, lambda: request, end)
 
     def release(
-        self, name: str, owner: str, *, token: int = 0, timeout: float | timedelta | None = 10.0
+        self, name: str, owner: str = "", *, token: int = 0, timeout: float | timedelta | None = 10.0
     ) -> PlainLock:
         """Release a lock that was taken by acquire. Its PlainLock is invalid from the moment of the call.
 
-        Give the token if you have it. Without a token, the call releases the owner's current grant, which may
-        by now belong to another process with the same owner name. Such a request is never retried: if the
-        connection breaks, the call raises WaitTimeout, and `applied` is "unknown".
-        Other errors are those of renew.
+        The token, the owner and the errors are as in renew.
 
-        A release that got no answer may still be applied. It does not end a hold that this process acquires
-        or renews afterwards. In every other case, use a new owner name for each acquisition (see
-        docs/plain-locks.md).
+        A release that got no answer may still be applied. If you reuse the owner of a shared lock, it can end
+        that owner's next hold, unless this process takes that hold (see docs/plain-locks.md).
         """
         check_plain(name, owner, None)
-        request = plain_pb2.ReleaseRequest(lock=name, owner=owner, token=check_token(token))
+        owner = self._owner_of_grant(name, owner, token)
+        request = plain_pb2.ReleaseRequest(lock=name, owner=owner, token=token)
         end = end_time(timeout)
         note_release(socket_path(self._socket), name, owner, token)
-        return self._plain("release", "Release", name, lambda: request, end, repeat=token != 0)
+        return self._plain("release", "Release", name, lambda: request, end)
 
     def get(
         self,
@@ -354,12 +371,15 @@ class Calls:
         """Send a read, retrying on connection errors. Reads are idempotent."""
         return self._call(doing, method, lambda: request, answer, end, changes=False, repeat=True)
 
+    def _owner_of_grant(self, name: str, owner: str, token: int) -> str:
+        """Check the owner and token of a renewal or release. Return the owner, if it is known."""
+        check_grant(owner, token)
+        return owner or owner_of(socket_path(self._socket), name, token)
+
     def _await_releases(self, name: str, owner: str, end: float) -> None:
         await_releases(socket_path(self._socket), name, owner, max(end - time.monotonic(), ONE_TRY))
 
-    def _plain(
-        self, verb: str, method: str, name: str, request: Callable[[], Any], end: float, repeat: bool = True
-    ) -> PlainLock:
+    def _plain(self, verb: str, method: str, name: str, request: Callable[[], Any], end: float) -> PlainLock:
         """Send a request for a lock without a session."""
         began = asked = self._clock()
 
@@ -370,7 +390,7 @@ class Calls:
 
         # AcquireResponse can decode all these responses: each has the lock in the same field.
         answer = plain_pb2.AcquireResponse
-        found = self._call(f"{verb} {name!r}", method, ask, answer, end, changes=True, repeat=repeat)
+        found = self._call(f"{verb} {name!r}", method, ask, answer, end, changes=True, repeat=True)
         return note_grant(socket_path(self._socket), plain_lock(found.lock, began, asked, self._clock()))
 
     def _call(

@@ -36,7 +36,7 @@ from raftlock._errors import (
 from raftlock._lock import Lock as Handle
 from raftlock._log import log
 from raftlock._outer import OuterLocks, name_lost_lock
-from raftlock._plain import PlainLock
+from raftlock._plain import PlainLock, generate_owner
 from raftlock._requeue import REQUEUE_PAUSE
 from raftlock._session import on_session_thread
 from raftlock._timeouts import time_left
@@ -119,7 +119,7 @@ class Attempt:
             token = uuid.uuid4().hex
         self._metadata = {"token": as_text("token", token)}
         self.token = token.encode() if isinstance(token, str) else bytes(token)
-        self._owner = uuid.uuid4().hex
+        self._request_id = uuid.uuid4().hex  # the same in all requests, so that they are one acquire
         self._left = time_left(self._limit, boottime)
         self._outer = OuterLocks(current_caller(), boottime)
         self._outage: NoLeaderError | None = None  # what has ended an earlier request
@@ -156,7 +156,7 @@ class Attempt:
                     if grant := self._ask(client, request):
                         return grant
             except BaseException as err:  # also Ctrl-C
-                if getattr(err, "applied", "unknown") != "no":
+                if "wait" in request and getattr(err, "applied", "unknown") != "no":
                     self.undo(client)
                 raise
         raise HeldError
@@ -167,7 +167,7 @@ class Attempt:
             return client.acquire(**request)
         try:
             grant = client.acquire(**request)
-        except NoLeaderError as err:  # a stopping agent answers that, and the owner keeps its place
+        except NoLeaderError as err:  # a stopping agent answers that, and the request keeps its place
             self._outage = err
             self._check_outer_locks()
             time.sleep(REQUEUE_PAUSE)
@@ -189,8 +189,8 @@ class Attempt:
 
     def _requests(self) -> Iterator[dict[str, Any]]:
         """Yield the arguments for each acquire attempt, until blocking_timeout is used up."""
-        request = {"name": self._name, "owner": self._owner, "ttl": self.ttl, "metadata": self._metadata}
-        request["timeout"] = AGENT_TIMEOUT
+        request = {"name": self._name, "ttl": self.ttl, "metadata": self._metadata}
+        request |= {"request_id": self._request_id, "timeout": AGENT_TIMEOUT}
         limit = self._limit if self._blocking else 0.0
         if limit == 0 or self.ttl < _WAIT_TTL_MIN:
             yield request
@@ -199,9 +199,9 @@ class Attempt:
             limit = self._left()
 
     def undo(self, client: Client) -> None:
-        """Release the lock in case it was granted. No one else knows this attempt's random owner."""
+        """Release the lock in case it was granted. No one else knows this attempt's request id."""
         with contextlib.suppress(RaftLockError):
-            client.release(self._name, self._owner, timeout=_UNDO_TIMEOUT)
+            client.release(self._name, generate_owner(self._request_id), timeout=_UNDO_TIMEOUT)
 
 
 class BaseLock(Generic[C]):
