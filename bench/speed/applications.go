@@ -104,9 +104,9 @@ func openPlain(_ context.Context, sockets []string, n int) (load.Application, er
 }
 
 func (a *plainApplication) Lock(ctx context.Context, name string) (func(context.Context) error, error) {
-	l, err := a.client.Acquire(ctx, raftlock.PlainAcquire{Lock: name, Owner: "speed", TTL: time.Minute, Wait: time.Minute})
+	l, err := a.client.Acquire(ctx, raftlock.PlainAcquire{Lock: name, TTL: time.Minute, Wait: time.Minute})
 	return func(ctx context.Context) error {
-		_, err := a.client.Release(ctx, raftlock.PlainRelease{Lock: name, Owner: "speed", Token: l.Token})
+		_, err := a.client.Release(ctx, raftlock.PlainRelease{Lock: name, Owner: l.Owner, Token: l.Token})
 		return err
 	}, err
 }

@@ -87,8 +87,8 @@ func (h host) abandon(prefix, owner string, n int) {
 func TestAbandonedLocks(t *testing.T) {
 	h := start(t)
 	h.abandon("order/", "job-7", 1200) // more than a page
-	h.cli("acquire cron --owner job-8 --hold-at-least 1h", 0, "")
-	h.cli("release cron --owner job-8", 0, "")
+	token := h.cli("acquire cron --owner job-8 --hold-at-least 1h", 0, "")
+	h.cli("release cron --token "+token, 0, "")
 	session, err := h.client.Session(t.Context(), raftlock.WithTTL(time.Hour))
 	must(t, err)
 	defer session.Close(context.Background())

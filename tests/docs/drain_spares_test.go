@@ -17,8 +17,8 @@ echo started >> events
 until [ -e drained ]; do sleep 0.02; done
 raftlock run migration -- raftlock run --shared schema -- true
 sh -ec 'raftlock hold held --pid $$'
-raftlock acquire plain --owner deploy
-raftlock release plain --owner deploy
+token=$(raftlock acquire plain)
+raftlock release plain --token "$token"
 raftlock acquire busy --owner deploy --wait 5m --ttl 1s &
 raftlock run busy -- true
 wait $!

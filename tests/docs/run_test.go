@@ -80,6 +80,8 @@ type reader struct {
 	env   []string
 	// exports has the export lines of earlier blocks, which also apply to later ones.
 	exports []string
+	// token is the latest token that a console block has printed. A reader types it in place of the page's.
+	token string
 }
 
 func newReader(t *testing.T) *reader {
@@ -139,6 +141,9 @@ func (r *reader) bash(t *testing.T, b block, text string) string {
 	if _, ok := b.mark("in the background"); ok {
 		r.background(t, text)
 		return ""
+	}
+	if r.token != "" {
+		text = jsonToken.ReplaceAllString(text, "${1}"+r.token)
 	}
 	out, err := ends(r.command(text))
 	for line := range strings.SplitSeq(text, "\n") {
@@ -218,11 +223,17 @@ func exchanges(console string) (all []exchange) {
 func (r *reader) console(t *testing.T, b block) {
 	t.Helper()
 	for _, e := range exchanges(b.text) {
-		if got := r.bash(t, b, e.command); !prints(e.output, got) {
+		got := r.bash(t, b, e.command)
+		if !prints(e.output, got) {
 			t.Errorf("%s: %s prints\n%s\nand not\n%s", b, strings.TrimSpace(e.command), got, e.output)
+		}
+		if token := jsonToken.FindStringSubmatch(got); token != nil {
+			r.token = token[2]
 		}
 	}
 }
+
+var jsonToken = regexp.MustCompile(`("(?:version|token)": ?"?)([0-9]+)`)
 
 var number = regexp.MustCompile(`[0-9]+([.][0-9]+)*`)
 

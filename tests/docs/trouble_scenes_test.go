@@ -52,7 +52,7 @@ func (s *scenes) play() string {
 func (s *scenes) takeLocksOfEachKind() {
 	s.shell(
 		"run jobs/report -- true", "run --shared rates/table -- true", "run --permits 3 partners/geocoder -- true",
-		"acquire db/migrate --owner ci-main --ttl 1m", "release db/migrate --owner ci-main",
+		"release db/migrate --token "+s.shell("acquire db/migrate --owner ci-main --ttl 1m"),
 		"acquire jobs/forgotten --owner job-1 --ttl 200ms", "run billing/ledger -- true")
 	_, err := s.healthy.Client.Lock(s.t.Context(), "jobs/hung", raftlock.WithHoldAtMost(200*time.Millisecond))
 	s.must(err)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -18,12 +19,13 @@ import (
 
 // request is the body of an HTTP request.
 type request struct {
-	Key     string `json:"key"`
-	Owner   string `json:"owner"`
-	TTL     string `json:"ttl,omitempty"`
-	Wait    string `json:"wait,omitempty"`
-	Shared  bool   `json:"shared,omitempty"`
-	Version uint64 `json:"version,omitempty"`
+	Key       string `json:"key"`
+	Owner     string `json:"owner"`
+	RequestID string `json:"request_id,omitempty"`
+	TTL       string `json:"ttl,omitempty"`
+	Wait      string `json:"wait,omitempty"`
+	Shared    bool   `json:"shared,omitempty"`
+	Version   uint64 `json:"version,omitempty"`
 }
 
 func (r request) to(ctx context.Context, verb string) *http.Request {
@@ -40,10 +42,13 @@ func tokenOf(r *http.Response, err error) (uint64, error) {
 	defer r.Body.Close()
 	var answer struct {
 		Lock  struct{ Version uint64 }
-		Error json.RawMessage
+		Error struct{ Reason, Message string }
 	}
 	if err = json.NewDecoder(r.Body).Decode(&answer); err == nil && r.StatusCode != http.StatusOK {
 		err = fmt.Errorf("%s: %s", r.Status, answer.Error)
+	}
+	if answer.Error.Reason == "HELD" {
+		err = errors.Join(raftlock.ErrHeld, err)
 	}
 	return answer.Lock.Version, err
 }
@@ -74,9 +79,9 @@ func httpKinds(t *testing.T, agent *devagent.Member) map[string]kind {
 	return map[string]kind{"exclusive": like(httpCaller{}), "shared": like(httpCaller{shared: true}), "no-token": like(httpCaller{noToken: true})}
 }
 
-func (c *httpCaller) acquire(ctx context.Context) error {
-	token, err := tokenOf(c.acquires.Do(request{Key: c.lock, Owner: owner, TTL: ttl.String(), Shared: c.shared}.to(ctx, "acquire")))
-	if !c.noToken {
+func (c *httpCaller) acquire(ctx context.Context, requestID string) error {
+	token, err := tokenOf(c.acquires.Do(request{Key: c.lock, Owner: owner, RequestID: requestID, TTL: ttl.String(), Shared: c.shared}.to(ctx, "acquire")))
+	if err == nil && !c.noToken {
 		c.token = token
 	}
 	return err
@@ -105,8 +110,11 @@ type goPlain struct {
 	held   raftlock.PlainLock
 }
 
-func (c *goPlain) acquire(ctx context.Context) (err error) {
-	c.held, err = c.client.Acquire(ctx, raftlock.PlainAcquire{Lock: c.lock, Owner: owner, TTL: ttl})
+func (c *goPlain) acquire(ctx context.Context, requestID string) error {
+	held, err := c.client.Acquire(ctx, raftlock.PlainAcquire{Lock: c.lock, Owner: owner, RequestID: requestID, TTL: ttl})
+	if err == nil {
+		c.held = held
+	}
 	return err
 }
 
@@ -121,7 +129,7 @@ type goSession struct {
 	held   *raftlock.Lock
 }
 
-func (c *goSession) acquire(ctx context.Context) (err error) {
+func (c *goSession) acquire(ctx context.Context, _ string) (err error) {
 	c.held, err = c.client.Lock(ctx, c.lock)
 	return err
 }
@@ -139,9 +147,14 @@ func (c *cliCaller) command(ctx context.Context, args ...string) *exec.Cmd {
 	return exec.CommandContext(ctx, filepath.Join(bin, "raftlock"), append(args, c.lock, "--owner", owner, "--socket", c.socket)...)
 }
 
-func (c *cliCaller) acquire(ctx context.Context) error {
-	out, err := c.command(ctx, "acquire", "--ttl", ttl.String()).Output()
-	c.token = strings.TrimSpace(string(out))
+func (c *cliCaller) acquire(ctx context.Context, requestID string) error {
+	out, err := c.command(ctx, "acquire", "--ttl", ttl.String(), "--request-id", requestID, "--conflict-exit-code", "9").Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 9 {
+		return raftlock.ErrHeld
+	}
+	if err == nil {
+		c.token = strings.TrimSpace(string(out))
+	}
 	return err
 }
 

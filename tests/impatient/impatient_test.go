@@ -36,7 +36,8 @@ const (
 
 // A caller takes and releases one lock. Each call gives up when ctx ends.
 type caller interface {
-	acquire(ctx context.Context) error
+	// acquire returns raftlock.ErrHeld if the caller's previous plain hold has not ended.
+	acquire(ctx context.Context, requestID string) error
 	release(ctx context.Context) error
 }
 
@@ -115,6 +116,7 @@ type worker struct {
 	lock           string
 	random         *rand.Rand
 	failedReleases int
+	acquisitions   int
 }
 
 // try gives up on a call at a random moment.
@@ -124,13 +126,18 @@ func (w *worker) try(ctx context.Context, call func(context.Context) error) erro
 	return call(ctx)
 }
 
-// insist acquires the lock. A third of its tries are impatient.
+// insist acquires the lock. A third of its tries are impatient. If the last release had no effect, it sends another.
 func (w *worker) insist(ctx context.Context) (err error) {
+	w.acquisitions++
+	acquire := func(ctx context.Context) error { return w.acquire(ctx, fmt.Sprint("request-", w.acquisitions)) }
 	for ; ; time.Sleep(impatience / 10) {
 		if w.random.IntN(3) == 0 {
-			err = w.try(ctx, w.acquire)
+			err = w.try(ctx, acquire)
 		} else {
-			err = w.acquire(ctx)
+			err = acquire(ctx)
+		}
+		if errors.Is(err, raftlock.ErrHeld) {
+			_ = w.try(ctx, w.release)
 		}
 		if err == nil || ctx.Err() != nil {
 			return err

@@ -60,7 +60,7 @@ func TestReleaseAndLeave(t *testing.T) {
 		"shared":          {acquire: request{Shared: true}},
 		"with-a-wait":     {acquire: request{Wait: "5s"}},
 		"renewed":         {then: "renew"},
-		"acquired-twice":  {then: "acquire"},
+		"acquired-twice":  {then: "acquire", acquire: request{RequestID: "r"}},
 		"no-token":        {then: "renew", noToken: true},
 		"same-connection": {then: "renew", sameConnection: true},
 		"pooled":          {then: "renew", sameConnection: true, pooled: true},

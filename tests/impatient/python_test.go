@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/devagent"
 )
 
@@ -55,17 +56,23 @@ func pythonKinds(t *testing.T, agent *devagent.Member) map[string]kind {
 	return kinds
 }
 
-func (c pythonCaller) acquire(ctx context.Context) error { return c.call(ctx, "acquire") }
-func (c pythonCaller) release(ctx context.Context) error { return c.call(ctx, "release") }
+func (c pythonCaller) acquire(ctx context.Context, requestID string) error {
+	return c.call(ctx, "acquire", requestID)
+}
+
+func (c pythonCaller) release(ctx context.Context) error { return c.call(ctx, "release", "") }
 
 // call leaves it to the SDK to give up at ctx's deadline.
-func (c pythonCaller) call(ctx context.Context, verb string) error {
+func (c pythonCaller) call(ctx context.Context, verb, requestID string) error {
 	deadline, _ := ctx.Deadline()
 	_ = c.conn.SetDeadline(deadline.Add(patience))
-	if _, err := fmt.Fprintln(c.conn, verb, max(time.Until(deadline), time.Millisecond).Seconds()); err != nil {
+	if _, err := fmt.Fprintln(c.conn, verb, max(time.Until(deadline), time.Millisecond).Seconds(), requestID); err != nil {
 		return err
 	}
 	answer, err := c.answers.ReadString('\n')
+	if strings.HasPrefix(answer, "HeldError") {
+		return raftlock.ErrHeld
+	}
 	if err == nil && answer != "ok\n" {
 		err = errors.New(strings.TrimSpace(answer))
 	}

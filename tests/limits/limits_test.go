@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/bench/load"
+	"github.com/raftlock/raftlock/internal/plainowner"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -180,15 +181,15 @@ func TestBurstOfPlainCalls(t *testing.T) {
 // renewsAndReleases checks that a holder is not held up by the other calls of its client.
 func (h *host) renewsAndReleases(c *raftlock.Client, lock string) {
 	h.t.Helper()
-	_, err := c.Renew(h.ctx, raftlock.PlainRenew{Lock: lock, Owner: "holder"})
+	_, err := c.Renew(h.ctx, raftlock.PlainRenew{Lock: lock, Owner: plainowner.Of("holder")})
 	h.must(err)
-	_, err = c.Release(h.ctx, raftlock.PlainRelease{Lock: lock, Owner: "holder"})
+	_, err = c.Release(h.ctx, raftlock.PlainRelease{Lock: lock, Owner: plainowner.Of("holder")})
 	h.must(err)
 }
 
 func (h *host) takePlain(c *raftlock.Client, lock string) {
 	h.t.Helper()
-	_, err := c.Acquire(h.ctx, raftlock.PlainAcquire{Lock: lock, Owner: "holder", TTL: time.Hour})
+	_, err := c.Acquire(h.ctx, raftlock.PlainAcquire{Lock: lock, RequestID: "holder", TTL: time.Hour})
 	h.must(err)
 }
 

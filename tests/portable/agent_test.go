@@ -43,7 +43,7 @@ func TestMakeRunNeedsOnlyWhatAMacHas(t *testing.T) {
 
 func TestCommands(t *testing.T) {
 	a := startAgent(t)
-	got := start(t, a, `set -e; raftlock acquire x --owner me; raftlock ls; raftlock get x; raftlock release x --owner me; raftlock status`).ends(0, "")
+	got := start(t, a, `set -e; token=$(raftlock acquire x --owner me); echo $token; raftlock ls; raftlock get x; raftlock release x --token $token; raftlock status`).ends(0, "")
 	if !strings.Contains(got, "development only") {
 		t.Errorf("status does not warn: %s", got)
 	}

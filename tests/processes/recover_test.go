@@ -69,7 +69,7 @@ func TestMajorityIsLost(t *testing.T) {
 	store := guard.New()
 	stale := last.plainly("reports", "first")
 	must(t, store.Check("reports", stale))
-	last.types(t, "release", "reports", "--owner", "first").exits(0)
+	last.types(t, "release", "reports", "--owner", "first", "--token", strconv.FormatUint(stale, 10)).exits(0)
 	kept := last.plainly("kept", "alice")
 	until(t, formTime, "the last host has the lock", func() error {
 		out := last.types(t, "get", "kept", "--stale", "--json").exits(0)

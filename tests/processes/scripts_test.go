@@ -34,6 +34,12 @@ func waitingScripts(t *testing.T, at *agent, ttl time.Duration) map[string]*type
 	return scripts
 }
 
+// releases ends the hold of this owner, whatever its token is.
+func (a *agent) releases(lock, owner string) {
+	a.c.t.Helper()
+	a.post("release", fmt.Sprintf(`{"key":%q,"owner":%q}`, lock, owner)).is(a.c.t, 200, "")
+}
+
 // granted waits for a script's end, and returns its token. It frees the lock, which also ends a background holder.
 func (p *typed) granted(lock string, at *agent) uint64 {
 	p.t.Helper()
@@ -42,7 +48,7 @@ func (p *typed) granted(lock string, at *agent) uint64 {
 	if strings.Contains(p.errors.String(), "warning") {
 		p.t.Errorf("%s: %s", lock, &p.errors)
 	}
-	_ = at.types(p.t, "release", lock, "--owner", "script").cmd.Wait()
+	_ = at.types(p.t, "release", lock, "--token", fmt.Sprint(token)).cmd.Wait()
 	return token
 }
 
@@ -67,7 +73,8 @@ func TestScriptsKeepTheirPlace(t *testing.T) {
 			c.whole(formTime, 5)
 			leasesLasted := clock()-began < 5*time.Second // a plain wait has at least two thirds of its lease left
 			for lock, script := range scripts {
-				other.types(t, "release", lock, "--owner", "first").exits(0)
+				c.waiters(lock, 2) // the script is not in the queue twice
+				other.releases(lock, "first")
 				if first, second := script.granted(lock, other), later[lock].granted(lock, other); first > second && leasesLasted {
 					t.Errorf("%s: token %d, after the later waiter's %d", lock, first, second)
 				}
@@ -106,7 +113,7 @@ func TestScriptsQueueAgain(t *testing.T) {
 			expired := map[string]uint64{}
 			if name == "paused" { // so each gets a grant that it cannot use
 				for lock := range scripts {
-					other.types(t, "release", lock, "--owner", "first").exits(0)
+					other.releases(lock, "first")
 					info, err := other.get(lock)
 					must(t, err)
 					expired[lock] = info.Token
@@ -119,7 +126,7 @@ func TestScriptsQueueAgain(t *testing.T) {
 			c.whole(formTime, 5)
 			for lock, script := range scripts {
 				if name != "paused" {
-					other.types(t, "release", lock, "--owner", "first").exits(0)
+					other.releases(lock, "first")
 				}
 				if token := script.granted(lock, other); token <= expired[lock] {
 					t.Errorf("%s: token %d, which has expired", lock, token)
@@ -193,13 +200,12 @@ func TestRunIsKilledAfterItsAgentsContainerRestarted(t *testing.T) {
 	c.whole(formTime, 5)
 }
 
-// raftlock hold warns of the forms that exclude nobody, or that cannot release the lock. It still exits with 0.
+// raftlock hold warns of the forms that cannot release the lock. It still exits with 0.
 func TestHoldWarns(t *testing.T) {
 	needs.Programs(t, "bash", "unshare")
 	c := usual(t)
 	at := c.roles().others[0]
 	const (
-		shared    = "already held"
 		container = "container's main process"
 		unshare   = "unshare --pid --fork --mount-proc "
 	)
@@ -209,13 +215,8 @@ func TestHoldWarns(t *testing.T) {
 	}{
 		{"in a script", `t=$(raftlock hold --pid $$ "$0")`, "", 0},
 		{"in subshells", `f() { me=$BASHPID; t=$(raftlock hold --pid $me "$0" --wait 30s); }; f & f & f & wait`, "", 0},
-		{"repeated with its request id", `for pid in $$ $PPID; do raftlock hold --pid $pid --owner o --request-id r --wait 1s "$0"; done; raftlock release --owner o "$0"`, "", 0},
+		{"repeated with its request id", `for pid in $$ $PPID; do raftlock hold --pid $pid --owner o --request-id r --wait 1s "$0" > token; done; raftlock release --token $(cat token) "$0"`, "", 0},
 		{"all the metadata that fits", `raftlock hold --pid $$ --metadata "m=$(printf %04060d 0)" "$0"; :`, "", 0},
-		{"$$ in subshells", `f() { t=$(raftlock hold --pid $$ "$0" --wait 30s); }; f & f & f & wait`, shared, 2},
-		{"$$ in subshells that wait", `raftlock acquire --owner o --ttl 1s "$0"; f() { t=$(raftlock hold --pid $$ "$0" --wait 30s); }; f & f & wait`, shared, 1},
-		{"a later permit", `raftlock acquire --owner o --permits 3 "$0"; for i in 1 2; do raftlock hold --pid $$ --permits 3 "$0"; done`, shared, 1},
-		{"an owner of acquire", `raftlock acquire --owner o "$0"; raftlock hold --pid $$ --owner o "$0"; :`, "its own --owner", 1},
-		{"its own PID", `t=$(raftlock hold --pid $BASHPID "$0")`, "this command itself", 1},
 		{"a container's script", unshare + `sh -c 'raftlock hold --pid $$ --ttl 2s "$0"; :' "$0"`, container, 1},
 		{"under a container's init", `ln -s /bin/sh tini; ` + unshare + `./tini -c 'sh -c "raftlock hold --pid \$\$ --ttl 2s \"\$0\"; :" "$0"; :' "$0"`, container, 1},
 		{"another script in a container", unshare + `sh -c 'sh -c "raftlock hold --pid \$\$ --ttl 2s \"\$0\"; :" "$0"; :' "$0"`, "", 0},
@@ -250,7 +251,7 @@ func TestScriptsWaitNoLongerForAnOutage(t *testing.T) {
 	if late := clock() - max(queued+wait, back); late > outage/2 {
 		t.Errorf("it ended %s late", late)
 	}
-	other.types(t, "release", lock, "--owner", "first").exits(0)
+	other.releases(lock, "first")
 }
 
 // Released scripts get the status 75 if their agent is stopped during a wait, and does not return.
@@ -266,7 +267,7 @@ func TestScriptsAgentStopsForGood(t *testing.T) {
 	script.exits(75)
 	at.start()
 	c.whole(formTime, 5)
-	other.types(t, "release", lock, "--owner", "first").exits(0)
+	other.releases(lock, "first")
 }
 
 // A grant whose lease has expired during a pause is still reported while its minimum time runs. Nobody else
@@ -280,7 +281,7 @@ func TestScriptsKeepAGrantWithAMinimumTime(t *testing.T) {
 	script := at.types(t, "acquire", lock, "--owner", "script", "--wait", "30s", "--ttl", "3s", "--hold-at-least", "10m")
 	c.waiters(lock, 1)
 	resume := suspend(t, script.cmd.Process.Pid)
-	other.types(t, "release", lock, "--owner", "first").exits(0)
+	other.releases(lock, "first")
 	until(t, formTime, "the lease expires", func() error {
 		info, err := other.get(lock)
 		if err == nil && info.Kept == 0 {

@@ -61,20 +61,22 @@ func TestScriptTakesALock(t *testing.T) {
 	c := usual(t)
 	r := c.roles()
 	here, there := r.others[0], r.voters[0]
-	first := here.types(t, "acquire", "scripts/a", "--owner", "one", "--ttl", "1m", "--metadata", "job=7").exits(0)
-	if again := there.types(t, "acquire", "scripts/a", "--owner", "one").exits(0); again != first {
-		t.Errorf("the owner's second acquire has token %s, not %s", again, first)
+	first := here.types(t, "acquire", "scripts/a", "--owner", "one", "--ttl", "1m", "--metadata", "job=7", "--request-id", "r").exits(0)
+	if again := there.types(t, "acquire", "scripts/a", "--owner", "one", "--request-id", "r").exits(0); again != first {
+		t.Errorf("the repeated acquire has token %s, not %s", again, first)
 	}
+	there.types(t, "acquire", "scripts/a", "--owner", "one").exits(75)
+	there.types(t, "release", "scripts/a", "--owner", "one").exits(64)
 	token := strings.TrimSpace(first)
-	there.types(t, "renew", "scripts/a", "--owner", "one", "--token", token, "--ttl", "30s").exits(0)
-	here.types(t, "renew", "scripts/a", "--owner", "two").exits(76)
-	there.types(t, "release", "scripts/a", "--owner", "two").exits(76)
+	there.types(t, "renew", "scripts/a", "--token", token, "--ttl", "30s").exits(0)
+	here.types(t, "renew", "scripts/a", "--owner", "two", "--token", token).exits(76)
+	there.types(t, "release", "scripts/a", "--owner", "two", "--token", token).exits(76)
 	here.types(t, "acquire", "scripts/a", "--owner", "two").exits(75)
 	here.types(t, "acquire", "scripts/a", "--owner", "two", "--wait", "200ms").exits(75)
 	next := r.leader.types(t, "acquire", "scripts/a", "--owner", "two", "--wait", "1m", "--json")
 	c.waiters("scripts/a", 1)
 	at := clock()
-	here.types(t, "release", "scripts/a", "--owner", "one", "--token", token).exits(0)
+	here.types(t, "release", "scripts/a", "--token", token).exits(0)
 	var got struct {
 		Name, Owner, TTL string
 		Token            uint64
@@ -85,9 +87,9 @@ func TestScriptTakesALock(t *testing.T) {
 		t.Errorf("%v: %+v after token %d", err, got, before)
 	}
 	figure(t, "from typing release at one agent to the end of the acquire that waited at another: %s", (clock() - at).Round(100*time.Microsecond))
-	here.types(t, "renew", "scripts/a", "--owner", "one", "--token", token).exits(76)
-	there.types(t, "release", "scripts/a", "--owner", "two").exits(0)
-	here.types(t, "release", "scripts/a", "--owner", "two").exits(76)
+	here.types(t, "renew", "scripts/a", "--token", token).exits(76)
+	there.types(t, "release", "scripts/a", "--token", strconv.FormatUint(got.Token, 10)).exits(0)
+	here.types(t, "release", "scripts/a", "--token", strconv.FormatUint(got.Token, 10)).exits(76)
 }
 
 // If a waiting command is interrupted, it leaves the queue.
@@ -101,7 +103,7 @@ func TestInterruptedScriptLeavesTheQueue(t *testing.T) {
 	must(t, waiter.cmd.Process.Signal(unix.SIGINT))
 	_ = waiter.cmd.Wait()
 	c.waiters("scripts/b", 0)
-	a.types(t, "release", "scripts/b", "--owner", "one").exits(0)
+	a.releases("scripts/b", "one")
 }
 
 func TestMembersAreListed(t *testing.T) {

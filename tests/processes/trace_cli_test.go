@@ -28,8 +28,7 @@ func TestCommandsContinueThePipelinesTrace(t *testing.T) {
 		if got := cli("run", kind+"/run", "--", "printenv", "TRACEPARENT"); got != value+"\n" {
 			t.Errorf("the command inherits %q, want %q", got, value)
 		}
-		cli("acquire", kind+"/plain", "--owner", "job")
-		cli("release", kind+"/plain", "--owner", "job")
+		cli("release", kind+"/plain", "--owner", "job", "--token", strings.TrimSpace(cli("acquire", kind+"/plain", "--owner", "job")))
 		job := exec.CommandContext(t.Context(), "sleep", "600")
 		must(t, job.Start())
 		cli("hold", kind+"/hold", "--wait", "1m", "--ttl", "10m", "--pid", strconv.Itoa(job.Process.Pid))

@@ -15,7 +15,8 @@ func TestATeamCanWatchItself(t *testing.T) {
 	shop, large := c.sidecar("shop", "a"), strings.Repeat("x", 500)
 	shop.expect(exitDenied, "operator for the prefix\n$", "run", "/bank/x", "--", "true")
 	shop.expect(exitDenied, "operator for the prefix\n$", "admin", "force-release", "/bank/x")
-	shop.expect(0, "", "acquire", large, "--owner", large, "--ttl", "1h")
+	token, err := shop.Command("raftlock", "acquire", large, "--owner", large, "--ttl", "1h").Output()
+	must(t, err)
 	shop.expect(exitLater, "operator for a higher quota", "acquire", "more", "--owner", "job")
 	shop.expect(1, `(?s)healthy: +no: .*quota "memory".*refused:  2 denied, 1 memory`, "status")
 	metrics, err := exec.Command("curl", "-sS", "--unix-socket", shop.Socket, "http://localhost/metrics").Output()
@@ -27,7 +28,7 @@ func TestATeamCanWatchItself(t *testing.T) {
 			t.Errorf("the metrics lack %s", want)
 		}
 	}
-	shop.expect(0, "", "release", large, "--owner", large)
+	shop.expect(0, "", "release", large, "--token", strings.TrimSpace(string(token)))
 	shop.expect(0, "healthy: +yes", "status")
 
 	must(t, c.Tenants.Set(map[string]string{"shop": "locks: [store/]"}))

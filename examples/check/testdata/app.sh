@@ -15,9 +15,9 @@ locked() {
 	raftlock run "${flags[@]}" "$LOCK" -- "$0" "$@"
 }
 
-# Takes the lock for an owner, so that no child process can keep it.
-acquire() { raftlock acquire "$LOCK" --owner "app-$$" --wait 1m >/dev/null; }
-release() { raftlock release "$LOCK" --owner "app-$$" >/dev/null; }
+# Takes a plain lock, so that no child process can keep it.
+acquire() { plain_token=$(raftlock acquire "$LOCK" --wait 1m); }
+release() { raftlock release "$LOCK" --token "$plain_token" >/dev/null; }
 
 await_second_call() { until (($(wc -l <"$HOME/calls") > 1)); do sleep 0.2; done; }
 

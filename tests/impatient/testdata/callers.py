@@ -1,8 +1,8 @@
 """Impatient callers of the Python SDK. Arguments: the agent's socket, the owner, and the TTL in seconds.
 
 Each connection to the listener on descriptor 3 is one caller. Its first line is "KIND LOCK". Each further
-line is "acquire SECONDS" or "release SECONDS", and is answered with "ok" or an error. The blocking
-callers give up by a timeout, and those of asyncio are cancelled.
+line is "acquire SECONDS REQUEST_ID" or "release SECONDS", and is answered with "ok" or an error. The
+blocking callers give up by a timeout, and those of asyncio are cancelled.
 """
 
 import asyncio
@@ -18,15 +18,17 @@ awaited = raftlock.AsyncClient(SOCKET, ttl=TTL)
 
 
 class Plain:
-    async def acquire(self, lock: str, seconds: float) -> None:
-        self.held = await asyncio.to_thread(blocking.acquire, lock, OWNER, ttl=TTL, timeout=seconds)
+    async def acquire(self, lock: str, seconds: float, request_id: str) -> None:
+        self.held = await asyncio.to_thread(
+            blocking.acquire, lock, OWNER, ttl=TTL, request_id=request_id, timeout=seconds
+        )
 
     async def release(self, lock: str, seconds: float) -> None:
         await asyncio.to_thread(blocking.release, lock, OWNER, token=self.held.token, timeout=seconds)
 
 
 class Session:
-    async def acquire(self, lock: str, seconds: float) -> None:
+    async def acquire(self, lock: str, seconds: float, _request_id: str) -> None:
         self.held = await asyncio.to_thread(blocking.lock, lock, timeout=seconds)
 
     async def release(self, _lock: str, seconds: float) -> None:
@@ -34,9 +36,9 @@ class Session:
 
 
 class AsyncPlain:
-    async def acquire(self, lock: str, seconds: float) -> None:
+    async def acquire(self, lock: str, seconds: float, request_id: str) -> None:
         async with asyncio.timeout(seconds):
-            self.held = await awaited.acquire(lock, OWNER, ttl=TTL)
+            self.held = await awaited.acquire(lock, OWNER, ttl=TTL, request_id=request_id)
 
     async def release(self, lock: str, seconds: float) -> None:
         async with asyncio.timeout(seconds):
@@ -44,7 +46,7 @@ class AsyncPlain:
 
 
 class AsyncSession:
-    async def acquire(self, lock: str, seconds: float) -> None:
+    async def acquire(self, lock: str, seconds: float, _request_id: str) -> None:
         async with asyncio.timeout(seconds):
             self.held = await awaited.lock(lock)
 
@@ -60,9 +62,9 @@ async def serve(lines: asyncio.StreamReader, answers: asyncio.StreamWriter) -> N
     kind, lock = (await lines.readline()).decode().split()
     caller = KINDS[kind]()
     async for line in lines:
-        verb, seconds = line.decode().split()
+        verb, seconds, *request_id = line.decode().split()
         try:
-            await getattr(caller, verb)(lock, float(seconds))
+            await getattr(caller, verb)(lock, float(seconds), *request_id)
             answers.write(b"ok\n")
         except (raftlock.RaftLockError, TimeoutError) as error:
             answers.write(f"{error!r}\n".encode())

@@ -42,13 +42,13 @@ while True:
     try:
         say("waits")
         status, answer = post(agent, "/locks/acquire", {
-            "key": "logbook", "owner": name, "ttl": TTL, "wait": "30s", "metadata": {"worker": name}})
+            "key": "logbook", "ttl": TTL, "wait": "30s", "metadata": {"worker": name}})
         if status == 200:
             token = json.loads(answer)["lock"]["version"]
             say("holds", token)
             time.sleep(WORK_TIME)
             post(logbook, "/", headers={"Raftlock-Token": str(token), "Worker": name})
-            post(agent, "/locks/release", {"key": "logbook", "owner": name, "version": token})
+            post(agent, "/locks/release", {"key": "logbook", "version": token})
     except (OSError, http.client.HTTPException):
         pass  # the agent may be down; retry after the rest
     say("rests")
