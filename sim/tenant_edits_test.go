@@ -3,10 +3,10 @@ package sim
 import (
 	"context"
 	cryptorand "crypto/rand"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,7 +25,7 @@ import (
 // TestTenantsFileEdits applies random edits of the tenants file to a running cluster, while pods take
 // locks, and pods and servers restart:
 //
-//   - No name of one team has two holders, unless the status had reported the cause first.
+//   - No name of one team has two holders: the servers refuse an edit that changes its first prefix.
 //   - No team is granted a lock outside its prefixes.
 //   - No edit ends a hold.
 //
@@ -45,6 +45,7 @@ func TestTenantsFileEdits(t *testing.T) {
 type team struct {
 	tenants.Tenant
 	token   string // the tenant's name always begins with it
+	first   string // its first prefix at the start
 	removed bool
 	pods    []*pod
 	holds   []*teamHold
@@ -60,22 +61,19 @@ type pod struct {
 type teamHold struct {
 	name, lock string // as the team and the cluster call it
 	token      uint64
-	// warned: the status has had a problem of the team, just before the grant or since.
-	warned bool
 }
 
 type editing struct {
 	*Cluster
-	rng     *rand.Rand
-	teams   []*team
-	count   int // makes names unique
-	doubles int
+	rng   *rand.Rand
+	teams []*team
+	count int // makes names unique
 }
 
 func runEdits(t *testing.T, seed uint64) {
 	e := &editing{rng: rand.New(rand.NewPCG(seed, 0))}
 	for _, name := range []string{"shop", "bank"} {
-		e.teams = append(e.teams, &team{token: name, Tenant: tenants.Tenant{Name: name, Prefixes: []string{name + "/", "all-teams/"}}})
+		e.teams = append(e.teams, &team{token: name, first: name + "/", Tenant: tenants.Tenant{Name: name, Prefixes: []string{name + "/", "all-teams/"}}})
 	}
 	e.Cluster = NewCluster(New(t, seed), ClusterConfig{Voters: 3, Tenants: e.file()})
 	defer e.Close()
@@ -87,13 +85,14 @@ func runEdits(t *testing.T, seed uint64) {
 			defer func() { p.stop() }()
 			x.pods = append(x.pods, p)
 		}
-		if e.take(x, x.pods[0], "report"); len(x.holds) != 1 || x.holds[0].warned {
-			e.Fatal("before any edit, %s gets no lock, or has a problem", x.token)
+		if e.take(x, x.pods[0], "report"); len(x.holds) != 1 {
+			e.Fatal("before any edit, %s gets no lock", x.token)
 		}
 	}
 	for range 8 {
 		x := one(e.rng, e.teams)
 		e.edit(x, one(e.rng, e.teams))
+		e.undoIfRefused()
 		e.distribute()
 		for _, p := range x.pods {
 			if e.rng.IntN(3) > 0 {
@@ -115,7 +114,6 @@ func runEdits(t *testing.T, seed uint64) {
 			}
 		}
 	}
-	t.Logf("a name had two holders %d times, each after a report", e.doubles)
 }
 
 // edit changes the entry of x. It may move a prefix to other.
@@ -159,6 +157,22 @@ func (e *editing) file() string {
 	return text
 }
 
+// undoIfRefused offers the servers a file that changes a first prefix, and then lists that prefix first again.
+func (e *editing) undoIfRefused() {
+	for _, x := range e.teams {
+		if x.removed || x.Prefixes[0] == x.first {
+			continue
+		}
+		for _, m := range e.Voters {
+			e.Wait(time.Minute, "running server", func() bool { return m.Agent() != nil })
+			if err := m.registry.Load().Load(e.file()); !errors.Is(err, tenants.ErrFirstPrefix) {
+				e.Fatal("%s changes the first prefix of %s: got %v", m.Host, x.token, err)
+			}
+		}
+		x.Prefixes = slices.Insert(slices.DeleteFunc(x.Prefixes, func(p string) bool { return p == x.first }), 0, x.first)
+	}
+}
+
 // distribute gives all servers the file. They reload it, or find it when they restart.
 func (e *editing) distribute() {
 	e.cfg.Tenants = e.file()
@@ -198,12 +212,8 @@ func (e *editing) startPod(x *team, p *pod) {
 	}
 }
 
-// take reads the status, and then lets a new owner try to take a lock.
+// take lets a new owner try to take a lock.
 func (e *editing) take(x *team, p *pod, name string) {
-	warned := e.warnsOf(x)
-	for _, h := range x.holds {
-		h.warned = h.warned || warned
-	}
 	e.count++
 	r, err := p.Acquire(context.Background(), &api.AcquireRequest{
 		Lock: name, Owner: fmt.Sprint(e.count), TtlNanos: new(uint64(time.Hour)), WaitNanos: new(uint64(0)),
@@ -217,21 +227,9 @@ func (e *editing) take(x *team, p *pod, name string) {
 		e.Fatal("%s was granted %s, which is not its own", x.token, lock)
 	}
 	for _, h := range x.holds {
-		if h.name != name {
-			continue
-		}
-		e.doubles++
-		if !h.warned {
-			e.Fatal("%s holds %q as %s and as %s, and the status has said nothing", x.token, name, h.lock, lock)
+		if h.name == name {
+			e.Fatal("%s holds %q as %s and as %s", x.token, name, h.lock, lock)
 		}
 	}
-	x.holds = append(x.holds, &teamHold{name: name, lock: lock, token: r.Lock.Token, warned: warned})
-}
-
-// warnsOf reports whether the status has a problem with the prefix or the leftovers of this team.
-func (e *editing) warnsOf(x *team) bool {
-	s, err := e.service(e.WaitLeader(time.Minute)).Status(context.Background(), &api.StatusRequest{})
-	e.must("status", err)
-	about := regexp.MustCompile(`the (tenant|sidecar) ` + x.token + `|` + x.token + `\d* from "`)
-	return slices.ContainsFunc(s.Outlook, about.MatchString)
+	x.holds = append(x.holds, &teamHold{name: name, lock: lock, token: r.Lock.Token})
 }

@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -63,7 +65,7 @@ func (o Options) validateTenantPort(bad complain) {
 		bad(!clusterIDForm.MatchString(id), "--tenants-former-clusters %q: give a cluster's id, as raftlock snapshot inspect prints it", id)
 	}
 	quiet := slog.New(slog.DiscardHandler) // openTenantPort logs the same lines later
-	if _, err := tenants.Open(tenants.Config{Path: t.File, Log: quiet}); err != nil {
+	if _, err := tenants.Open(tenants.Config{Path: t.File, Store: checkedData(o.DataDir), Log: quiet}); err != nil {
 		for line := range strings.Lines(err.Error()) {
 			bad(true, "--tenants-file: %s", strings.TrimSpace(line))
 		}
@@ -82,8 +84,25 @@ func (o Options) tenantsRemarks() []string {
 	if err != nil {
 		return nil
 	}
-	return registry.Remarks()
+	remarks := registry.Remarks()
+	if _, err := os.ReadDir(o.DataDir); errors.Is(err, fs.ErrPermission) {
+		remarks = append(remarks, "this user cannot read --data-dir, so it is not checked whether the tenants file changes a first prefix: run the check as root")
+	}
+	return remarks
 }
+
+// checkedData is the path of a data directory, as a tenants.Store that changes nothing.
+type checkedData string
+
+// Load takes a file that it cannot read for missing. A start reads it again, and fails then.
+func (dir checkedData) Load(name string) ([]byte, error) {
+	if data, err := os.ReadFile(filepath.Join(string(dir), name)); err == nil {
+		return data, nil
+	}
+	return nil, nil
+}
+
+func (checkedData) Save(string, []byte) error { return nil }
 
 // tenantPort is the open port for tenants' sidecars.
 type tenantPort struct {

@@ -59,6 +59,25 @@ func TestTenantPortOptions(t *testing.T) {
 	}
 }
 
+func TestCheckKnowsTheFormerFirstPrefixes(t *testing.T) {
+	o, _ := withTenantPort(t)
+	d := &Daemon{opt: o, log: o.Log}
+	if err := errors.Join(d.openData(), d.openTenantPort()); err != nil {
+		t.Fatal(err)
+	}
+	d.closeOpened()
+	for _, step := range []struct{ entry, want string }{
+		{"locks: [a/, shop/], confirm-first-prefix: a/", "<nil>"},
+		{"locks: [a/, shop/]", `changes from "shop/" to "a/"`}, // the check before has stored nothing
+		{"locks: [shop/, a/]", "<nil>"},
+	} {
+		write(t, o.TenantPort.File, "tenants: {shop: {"+step.entry+"}}")
+		if err := o.Validate(); !strings.Contains(fmt.Sprint(err), step.want) {
+			t.Errorf("%s: got %v, want %s", step.entry, err, step.want)
+		}
+	}
+}
+
 func TestTenantPortIsAdvertised(t *testing.T) {
 	for listen, want := range map[string]string{"127.0.0.1:0": "127.0.0.9:", "127.0.0.2:0": "127.0.0.2:"} {
 		o, _ := withTenantPort(t)

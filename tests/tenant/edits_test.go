@@ -19,10 +19,14 @@ func TestSortedPrefixesChangeNoName(t *testing.T) {
 	c := startCluster(t, 1, map[string]string{"shop": "locks: [shop/, migrations/]"})
 	server, old := c.servers[0], c.sidecar("shop", "old")
 	old.lock("report", longTTL)
-	server.Kill() // the next leader learns the prefix from the sidecar
-	must(t, c.Tenants.Set(map[string]string{"shop": "locks: [migrations/, shop/]"}))
+	sorted := "locks: [migrations/, shop/]"
+	must(t, c.Tenants.Set(map[string]string{"shop": sorted}))
+	server.awaitOutlook(`changes from "shop/" to "migrations/"`)
+	c.sidecar("shop", "early").expect(exitLater, "is held by", "run", "--try", "report", "--", "true")
+
+	server.Kill() // the next leader learns the prefix from the sidecars
+	must(t, c.Tenants.Set(map[string]string{"shop": sorted + ", confirm-first-prefix: migrations/"}))
 	server.Restart(t)
-	server.awaitOutlook(`shop from "shop/" to "migrations/"`)
 	server.awaitOutlook(`list "shop/" first again`)
 	c.sidecar("shop", "new").expect(exitLater, "is held by", "run", "--try", "report", "--", "true")
 }

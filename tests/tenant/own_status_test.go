@@ -31,7 +31,7 @@ func TestATeamCanWatchItself(t *testing.T) {
 	shop.expect(0, "", "release", large, "--token", strings.TrimSpace(string(token)))
 	shop.expect(0, "healthy: +yes", "status")
 
-	must(t, c.Tenants.Set(map[string]string{"shop": "locks: [store/]"}))
+	must(t, c.Tenants.Set(map[string]string{"shop": "locks: [store/], confirm-first-prefix: store/"}))
 	c.servers[0].awaitOutlook(`the sidecar shop/a uses the prefix "shop/"`)
 	await(t, "the new link", func() bool {
 		s := shop.status()

@@ -62,7 +62,7 @@ func TestParseRefuses(t *testing.T) {
 		"tenants: [shop]":                "f:1: expected lines of the form key: value",
 		in("a/b:"):                       `f:2: the tenant's name "a/b"`,
 		in("a:\n  a:"):                   "f:3: a is given twice, first in line 2",
-		in("a: {lock: x}"):               `unknown key "lock": give kubernetes-namespace, locks, quotas, tokens`,
+		in("a: {lock: x}"):               `unknown key "lock": give confirm-first-prefix, kubernetes-namespace, locks, quotas, tokens`,
 		in("a: {tokens: [secret]}"):      "tokens lists hashes",
 		in("a: {locks: []}"):             "locks is empty",
 		in("a: {locks: ['']}"):           "write locks: all",

@@ -1,7 +1,8 @@
 package tenants
 
 import (
-	"log/slog"
+	"errors"
+	"fmt"
 	"strings"
 	"syscall"
 	"testing"
@@ -13,37 +14,51 @@ type dataDir map[string][]byte
 func (d dataDir) Load(name string) ([]byte, error)    { return d[name], nil }
 func (d dataDir) Save(name string, data []byte) error { d[name] = data; return nil }
 
-func TestAChangedFirstPrefixIsReportedAcrossRestarts(t *testing.T) {
-	dir, now := dataDir{historyFile: []byte("damaged")}, time.Unix(1e9, 0)
-	for _, step := range []struct {
-		after       time.Duration
-		entry, want string
-	}{
-		{0, "shop: {kubernetes-namespace: web}", ""},
-		{0, "shop: {kubernetes-namespace: web, locks: [shop/, both/]}", ""},
-		{0, "shop: {locks: [both/, shop/]}", `(shop from "shop/" to "both/")`},
-		{0, "shop: {locks: all}", `(shop from "shop/" to "")`},
-		{0, "shop: {kubernetes-namespace: web}", ""},
-		{0, "store: {kubernetes-namespace: web}", `(store from "shop/" to "store/")`},
-		{changeReportedFor - time.Second, "store: {kubernetes-namespace: web}", `(store from "shop/" to "store/")`},
-		{time.Second, "store: {kubernetes-namespace: web}", ""},
-		{0, "bank: {}", ""},
-		{time.Hour, "store: {locks: [both/, store/]}", `(store from "store/" to "both/")`},
-	} {
-		now = now.Add(step.after)
-		r := NewRegistry(Config{Store: dir, Wall: func() time.Time { return now }, Log: slog.New(slog.DiscardHandler)})
-		if err := r.Load("tenants: {" + step.entry + "}"); err != nil {
-			t.Fatal(err)
-		}
-		got := ""
-		for _, p := range r.Report(nil).Problems {
-			if p.Kind == string(ProblemPrefix) {
-				got = p.Text
+func registryIn(dir Store) *Registry {
+	return NewRegistry(Config{Path: "f", Store: dir, Wall: time.Now, Log: quiet})
+}
+
+func TestAChangedFirstPrefixNeedsAConfirmation(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		dir := dataDir{}
+		r := registryIn(dir)
+		for _, step := range []struct{ entry, refusal string }{
+			{"shop: {kubernetes-namespace: web}", ""},
+			{"shop: {kubernetes-namespace: web, locks: [shop/, both/]}", ""},
+			{"shop: {locks: [both/, shop/]}", `f:1: the first prefix for the sidecars of shop changes from "shop/" to "both/", ` +
+				`so one name could have two holders: undo that, or stop them and add confirm-first-prefix: "both/"`},
+			{"shop: {locks: [both/, shop/]}", `from "shop/" to "both/"`}, // a refusal is not forgotten
+			{"shop: {locks: [both/]}", `from "shop/" to "both/"`},
+			{"shop: {locks: all}", `from "shop/" to ""`},
+			{"store: {kubernetes-namespace: web}", `store changes from "shop/" to "store/"`},
+			{"store: {kubernetes-namespace: web, locks: [shop/]}", ""},
+			{"bank: {}", ""},
+			{"store: {}", `from "shop/" to "store/"`}, // it was removed in between
+			{"store: {confirm-first-prefix: store/}", ""},
+			{"store: {confirm-first-prefix: store/, locks: [both/, store/]}", `confirm-first-prefix is "store/", but the first prefix is "both/"`},
+			{"store: {}", ""},
+			{"store: {locks: [shop/]}", `from "store/" to "shop/"`},
+			{`store: {locks: all, confirm-first-prefix: ""}`, ""},
+		} {
+			if restarts {
+				r = registryIn(dir)
+			}
+			digest := r.Digest()
+			err := r.Load("tenants: {" + step.entry + "}")
+			if (err == nil) != (step.refusal == "") || !strings.Contains(fmt.Sprint(err), step.refusal) || err != nil && r.Digest() != digest {
+				t.Errorf("restarts %t, %s: got %v, want %q", restarts, step.entry, err, step.refusal)
 			}
 		}
-		if !strings.Contains(got, step.want) || step.want == "" && got != "" {
-			t.Errorf("%s: the problem is %q, want %q", step.entry, got, step.want)
-		}
+	}
+}
+
+func TestTheHistoryOfOlderReleasesCounts(t *testing.T) {
+	r := registryIn(dataDir{historyFile: []byte(`{"shop":{"tenant":"shop","prefix":"both/","former":"shop/","changed_at":"2001-09-09T01:46:40Z"}}`)})
+	if err := r.Load("tenants: {shop: {}}"); !errors.Is(err, ErrFirstPrefix) {
+		t.Errorf("a change: %v", err)
+	}
+	if err := r.Load("tenants: {shop: {locks: [both/, shop/]}}"); err != nil {
+		t.Errorf("no change: %v", err)
 	}
 }
 
@@ -51,13 +66,18 @@ type unreadDir struct{ dataDir }
 
 func (unreadDir) Load(string) ([]byte, error) { return nil, syscall.EIO }
 
-func TestAnUnreadHistoryIsKept(t *testing.T) {
-	dir := dataDir{historyFile: []byte("{}")}
-	r := NewRegistry(Config{Store: unreadDir{dir}, Wall: time.Now, Log: slog.New(slog.DiscardHandler)})
-	if err := r.Load("tenants: {shop: {}}"); err != nil {
-		t.Fatal(err)
-	}
-	if got := string(dir[historyFile]); got != "{}" {
-		t.Errorf("the history is %s, want it unchanged", got)
+type fullDir struct{ dataDir }
+
+func (fullDir) Save(string, []byte) error { return syscall.ENOSPC }
+
+func TestFaultsOfTheHistory(t *testing.T) {
+	for want, dir := range map[string]Store{
+		syscall.EIO.Error(): unreadDir{dataDir{}},
+		"is damaged":        dataDir{historyFile: []byte("{")},
+		"<nil>":             fullDir{dataDir{}},
+	} {
+		if err := registryIn(dir).Load("tenants: {shop: {}}"); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
 	}
 }

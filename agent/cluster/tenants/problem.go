@@ -22,7 +22,7 @@ const (
 	ProblemKeys        ProblemKind = "tenants_keys"        // the keys of ServiceAccount tokens are out of date
 	ProblemDiffer      ProblemKind = "tenants_differ"      // a member would not accept the leader's sidecars
 	ProblemQuotas      ProblemKind = "tenants_quotas"      // the quotas add up to more than a server has
-	ProblemPrefix      ProblemKind = "tenants_prefix"      // an edit has changed what short lock names mean
+	ProblemPrefix      ProblemKind = "tenants_prefix"      // sidecars still use a former first prefix
 	ProblemLeftovers   ProblemKind = "tenants_leftovers"   // a tenant holds locks that are no longer its own
 	ProblemAudit       ProblemKind = "tenants_audit"       // the audit log lacks events
 	ProblemCluster     ProblemKind = "tenants_cluster"     // sidecars of another cluster are refused

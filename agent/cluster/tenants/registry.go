@@ -28,7 +28,7 @@ type Config struct {
 	Path string
 	// Accounts checks ServiceAccount tokens. If it is nil, they are refused.
 	Accounts *Accounts
-	// Store keeps the tenants' first prefixes across restarts. If it is nil, changes are not reported.
+	// Store keeps the tenants' first prefixes across restarts. It may be nil.
 	Store Store
 	// Memory is how many bytes of memory this agent may use, or 0 if that is unknown.
 	Memory int64
@@ -94,13 +94,15 @@ func (r *Registry) Run(ctx context.Context) error {
 }
 
 // Load replaces the tenants by those in text, and ends the logins whose token or tenant is gone or has
-// changed. If text is invalid, it changes nothing.
+// changed. If text is invalid, or changes a first prefix without confirming it, it changes nothing.
 func (r *Registry) Load(text string) error {
 	f, err := parse(r.cfg.Path, text)
 	if err != nil {
 		return err
 	}
-	r.remember(f)
+	if err := r.remember(f); err != nil {
+		return err
+	}
 	r.mu.Lock()
 	old := r.grants
 	r.text, r.tenants, r.grants = text, f.tenants, map[string]*grant{}
