@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"fmt"
 	"net"
 	"os"
 
@@ -9,22 +10,19 @@ import (
 	"github.com/raftlock/raftlock/uds"
 )
 
-// warnOfIgnoredSocketSettings logs each setting that differs from the sockets that systemd has passed.
+// warnOfIgnoredSocketSettings logs each path that differs from the sockets that systemd has passed.
 // A default path is no reason to warn: the administrator has then changed only the socket's unit.
 func (o Options) warnOfIgnoredSocketSettings() {
-	warn := func(setting, value string, served net.Listener, directive string) {
+	warn := func(setting, value string, served net.Listener) {
 		o.Log.Warn("a setting is ignored, because systemd has created the socket", "setting", setting, "value", value,
-			"socket", served.Addr().String(), "hint", "set "+directive+" in the socket's unit instead")
+			"socket", served.Addr().String(), "hint", "set ListenStream= in the socket's unit instead")
 	}
 	defaults := DefaultOptions()
 	if l := o.AppListener; l != nil && o.Socket != defaults.Socket && !listensAt(l, o.Socket) {
-		warn("socket", o.Socket, l, "ListenStream=")
-	}
-	if l := o.AppListener; l != nil && o.SocketGroup != "" && !hasGroup(l, o.SocketGroup) {
-		warn("socket-group", o.SocketGroup, l, "SocketGroup=")
+		warn("socket", o.Socket, l)
 	}
 	if l := o.AdminListener; l != nil && o.AdminSocket != defaults.AdminSocket && !listensAt(l, o.AdminSocket) {
-		warn("admin-socket", o.AdminSocket, l, "ListenStream=")
+		warn("admin-socket", o.AdminSocket, l)
 	}
 }
 
@@ -38,9 +36,15 @@ func listensAt(l net.Listener, path string) bool {
 	return err == nil && os.SameFile(served, named)
 }
 
-// hasGroup reports whether the listener's socket is known to belong to the group.
-func hasGroup(l net.Listener, group string) bool {
+// CheckActivatedGroup returns an error unless the socket that systemd has created at path belongs to
+// o.SocketGroup. With another group, other users would have access than the settings say.
+func (o Options) CheckActivatedGroup(path string) error {
 	var file unix.Stat_t
-	gid, err := uds.GroupID(group)
-	return err == nil && unix.Stat(l.Addr().String(), &file) == nil && int(file.Gid) == gid
+	if err := unix.Stat(path, &file); err != nil {
+		return fmt.Errorf("--socket-group %q: cannot find out the group of %s, which systemd has created (%w): remove the setting, and set SocketGroup= in raftlock.socket", o.SocketGroup, path, err)
+	}
+	if gid, err := uds.GroupID(o.SocketGroup); err != nil || int(file.Gid) != gid {
+		return fmt.Errorf("--socket-group %q: systemd has created %s for the group %d, whose members could use it: set SocketGroup= in raftlock.socket and restart that unit, or remove the setting", o.SocketGroup, path, file.Gid)
+	}
+	return nil
 }

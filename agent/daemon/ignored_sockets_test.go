@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -35,7 +36,6 @@ func TestIgnoredSocketSettings(t *testing.T) {
 		{"a link to the socket", func(o *Options) { o.Socket = link }, ""},
 		{"without systemd", func(o *Options) { *o = Options{Socket: "/a", AdminSocket: "/b", SocketGroup: otherGroup} }, ""},
 		{"another path", func(o *Options) { o.Socket = "/a" }, "setting=socket value=/a socket=" + app},
-		{"another group", func(o *Options) { o.SocketGroup = otherGroup }, "setting=socket-group value=" + otherGroup},
 		{"another admin path", func(o *Options) { o.AdminSocket = link }, "setting=admin-socket value=" + link + " socket=" + admin},
 	} {
 		var log strings.Builder
@@ -45,6 +45,14 @@ func TestIgnoredSocketSettings(t *testing.T) {
 		o.warnOfIgnoredSocketSettings()
 		if got := log.String(); (got == "") != (c.want == "") || !strings.Contains(got, c.want) || strings.Count(got, "\n") > 1 {
 			t.Errorf("%s: the log has %q, want %q", c.name, got, c.want)
+		}
+	}
+
+	for group, refused := range map[string]bool{"": false, group: false, otherGroup: true, "no-such-group": true} {
+		o := activated
+		o.SocketGroup = group
+		if err := o.Validate(); strings.Contains(fmt.Sprint(err), "systemd has created "+app) != refused {
+			t.Errorf("--socket-group %q: got %v, want a refusal: %t", group, err, refused)
 		}
 	}
 }

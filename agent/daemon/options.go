@@ -231,10 +231,15 @@ func (o Options) Validate() error {
 	return errors.Join(errors.Join(errs...), o.validateKeys(), o.validatePolicy(), o.validateGossip())
 }
 
-// validateGroup checks that the group for the application socket exists. A socket from systemd
-// has its group already.
+// validateGroup checks that the group for the application socket exists, and that a socket from
+// systemd has it.
 func (o Options) validateGroup(bad complain) {
-	if o.SocketGroup == "" || o.AppListener != nil {
+	if o.SocketGroup == "" {
+		return
+	}
+	if o.AppListener != nil {
+		err := o.CheckActivatedGroup(o.AppListener.Addr().String())
+		bad(err != nil, "%v", err)
 		return
 	}
 	_, err := uds.GroupID(o.SocketGroup)

@@ -40,7 +40,7 @@ variables and file as for a start.`,
 				return err
 			}
 			_, err = f.logger(cmd.ErrOrStderr())
-			err = errors.Join(err, f.validate())
+			err = errors.Join(err, f.checkUnitsSocket(path), f.validate())
 			if warning := trust.Exposed(f.opt.KeyFile, f.opt.GroupWithoutKey(f.agentGroup())); warning != "" { // a running agent logs this warning itself
 				f.addWarning("%s", f.origins.addOrigin("--key-file "+f.opt.KeyFile+": "+warning))
 			}
