@@ -67,8 +67,11 @@ func (o Options) validatePolicy() error {
 	if o.PolicyFile == "" {
 		return nil
 	}
-	_, _, err := readPolicy(o.PolicyFile)
-	return err
+	p, _, err := readPolicy(o.PolicyFile)
+	if err != nil {
+		return err
+	}
+	return new(rules).replace(context.Background(), p)
 }
 
 // policyRemarks returns warnings about the policy. validatePolicy reports its errors.
@@ -119,24 +122,25 @@ func openRules(o Options, clock func() time.Duration) (*rules, error) {
 	r.denials = newDenials(o.Log)
 	changes := make(chan struct{})
 	r.changes.Store(&changes)
-	r.install(context.Background(), p)
+	if err := r.replace(context.Background(), p); err != nil {
+		return nil, err
+	}
 	r.logged = r.now.Load().Remarks()
 	r.counts = policy.NewCounts(r.now.Load())
 	return r, nil
 }
 
-// use makes p the active policy. If p is nil, it only looks up the active policy's users again.
-func (r *rules) use(ctx context.Context, p *policy.Policy) {
+// use makes p the active policy, or returns why p is invalid. If p is nil, it only looks up the active
+// policy's users again.
+func (r *rules) use(ctx context.Context, p *policy.Policy) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	ids := r.ids
-	changed := p != nil
-	if !changed {
-		p = r.now.Load()
-	}
-	r.install(ctx, p)
-	if !changed && maps.Equal(ids, r.ids) {
-		return
+	if p != nil {
+		if err := r.replace(ctx, p); err != nil {
+			return err
+		}
+	} else if !r.refresh(ctx) {
+		return nil
 	}
 	r.counts.Use(r.now.Load())
 	next := make(chan struct{})
@@ -149,20 +153,36 @@ func (r *rules) use(ctx context.Context, p *policy.Policy) {
 			r.log.Warn("possible mistake in the policy", "reason", remark)
 		}
 	}
+	return nil
 }
 
-// install looks up the users of p, and makes p the active policy. The caller holds mu.
-func (r *rules) install(ctx context.Context, p *policy.Policy) {
+// replace looks up the users of p, and makes p the active policy unless it is invalid with their ids. The
+// caller holds mu.
+func (r *rules) replace(ctx context.Context, p *policy.Policy) error {
+	ids, silent := r.lookUp(ctx, p.Names())
+	p = p.WithIDs(ids)
+	if err := p.Check(); err != nil {
+		return err
+	}
+	r.ids, r.silent = ids, silent
+	r.now.Store(p)
+	return nil
+}
+
+// refresh looks up the active policy's users again, and reports whether an id has changed. The caller holds mu.
+func (r *rules) refresh(ctx context.Context) (changed bool) {
+	p, before := r.now.Load(), r.ids
+	r.ids, r.silent = r.lookUp(ctx, p.Names())
+	r.now.Store(p.WithIDs(r.ids))
+	return !maps.Equal(before, r.ids)
+}
+
+// lookUp resolves user and group names to ids. If a lookup fails, the previous id is kept. silent is true
+// if a name has neither. The caller holds mu.
+func (r *rules) lookUp(ctx context.Context, names []policy.Name) (ids map[policy.Name]policy.ID, silent bool) {
 	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
 	defer cancel()
-	r.lookUp(ctx, p.Names())
-	r.now.Store(p.WithIDs(r.ids))
-}
-
-// lookUp resolves user and group names to ids. If a lookup fails, the previous id is kept. The
-// caller holds mu.
-func (r *rules) lookUp(ctx context.Context, names []policy.Name) {
-	ids := make(map[policy.Name]policy.ID, len(names))
+	ids = make(map[policy.Name]policy.ID, len(names))
 	var found sync.Mutex // guards ids
 	var all sync.WaitGroup
 	places := make(chan struct{}, namesAtOnce)
@@ -183,7 +203,7 @@ func (r *rules) lookUp(ctx context.Context, names []policy.Name) {
 		})
 	}
 	all.Wait()
-	r.ids, r.silent = ids, len(ids) < len(names)
+	return ids, len(ids) < len(names)
 }
 
 // lookUpOne resolves a user or group name to its id. A name that is no longer found keeps its old
@@ -224,7 +244,7 @@ func (r *rules) followNames(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-time.After(r.pause()):
-			r.use(ctx, nil)
+			_ = r.use(ctx, nil) // only a new policy can be invalid
 		}
 	}
 }
@@ -241,6 +261,9 @@ func (r *rules) pause() time.Duration {
 // changed applies the file's new content. If it is invalid, the old policy stays.
 func (r *rules) changed(ctx context.Context, content []string, err error) {
 	p, err := parsePolicy(r.path, content, err)
+	if err == nil {
+		err = r.use(ctx, p)
+	}
 	r.failure.Store(&err)
 	if err != nil {
 		for line := range strings.SplitSeq(err.Error(), "\n") {
@@ -248,7 +271,6 @@ func (r *rules) changed(ctx context.Context, content []string, err error) {
 		}
 		return
 	}
-	r.use(ctx, p)
 	r.log.Info("reloaded the policy", "file", r.path)
 }
 

@@ -35,6 +35,7 @@ func TestPolicyFileIsFollowed(t *testing.T) {
 		for _, step := range []struct{ file, may, says string }{
 			{"rules:\n- who: user:8\n  may: [take]\n", "8", "reloaded the policy"},
 			{"rules:\n- whom: user:9\n  may: [taek]\n", "8", path + `:2: unknown key`},
+			{"rules:\n- who: anyone\n  may: [take]\n- who: user:8\n  may: []\n", "8", "and line 2 allows take"},
 			{"", "8", "there are no rules"},
 			{"rules:\n- who: user:9\n  may: [take]\n- who: anyone\n  may: []\n- who: user:8\n  may: [take]\n", "9", path + ":6: this rule never decides anything"},
 		} {
@@ -61,18 +62,18 @@ func TestPolicyFileIsFollowed(t *testing.T) {
 // The lookup of users is repeated for ever, and the search for mistakes is slow in a large policy.
 func TestPolicyIsSearchedForMistakesOnlyAfterAChange(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "policy.yaml")
-	write(t, path, "rules:\n- {who: user:root, may: take}\n- {who: user:0, may: read}\n")
+	write(t, path, "rules:\n- {who: user:root, may: read}\n- {who: user:0, may: take}\n")
 	var text bytes.Buffer
 	r, err := openRules(Options{PolicyFile: path, Log: slog.New(slog.NewTextHandler(&text, nil))}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	r.logged = nil // so that a search shows in the log
-	if r.use(t.Context(), nil); text.Len() > 0 {
+	if err := r.use(t.Context(), nil); err != nil || text.Len() > 0 {
 		t.Errorf("nothing has changed, but the log says: %s", &text)
 	}
 	r.ids = nil
-	if r.use(t.Context(), nil); !strings.Contains(text.String(), "never decides anything") {
+	if err := r.use(t.Context(), nil); err != nil || !strings.Contains(text.String(), "never decides anything") {
 		t.Errorf("a user's id has changed, and the log says: %q", &text)
 	}
 }
@@ -109,7 +110,7 @@ func TestUsersOfAPolicy(t *testing.T) {
 		{"the directory is out of order again", "", false},
 	} {
 		write(t, answers, step.answers)
-		r.use(t.Context(), nil)
+		_ = r.use(t.Context(), nil)
 		if why := r.refusal(policy.Caller{UID: 70001}, policy.Take, "x"); (why == "") != step.may {
 			t.Errorf("%s: %q", step.name, why)
 		}
@@ -117,7 +118,7 @@ func TestUsersOfAPolicy(t *testing.T) {
 	write(t, filepath.Join(dir, "getent"), "#!/bin/sh\nexit 2\n")
 	t.Setenv("PATH", t.TempDir()) // there is no getent
 	r.ids = nil
-	r.use(t.Context(), nil)
+	_ = r.use(t.Context(), nil)
 	if why := r.refusal(policy.Caller{UID: 70001}, policy.Take, "x"); !strings.Contains(why, "the lookup of user:bank-of-ldap failed") {
 		t.Error(why)
 	}

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -9,39 +10,76 @@ import (
 	"github.com/raftlock/raftlock/fsm"
 )
 
-// hiddenRules returns a warning for each rule that never decides, because earlier rules fit all
-// its callers and locks. A group hides none of its users, because each process has its own list
-// of groups.
+// Check returns an error with a line for each rule that never decides, if a rule that hides it allows
+// more: the policy would then give more access than it says. Call it on a policy returned by WithIDs.
+func (p *Policy) Check() error {
+	var errs []error
+	var earlier rule // allows what any rule so far allows
+	for i, r := range p.rules {
+		if earlier.allowsMore(&r) != "" { // spares the search
+			hiders := r.hiddenBy(p.rules[:i])
+			if at := slices.IndexFunc(hiders, func(h *rule) bool { return h.allowsMore(&r) != "" }); at >= 0 {
+				errs = append(errs, fmt.Errorf("%s, and line %d allows %s: %s", p.neverDecides(&r, hiders), hiders[at].line, hiders[at].allowsMore(&r), unhide(hiders)))
+			}
+		}
+		if r.allowsMore(&earlier) != "" {
+			earlier.may = append(earlier.may, r.may...)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// allowsMore returns a verb that r allows and other does not, or "" if there is none.
+func (r *rule) allowsMore(other *rule) Verb {
+	for _, v := range Verbs {
+		if r.allows(v) && !other.allows(v) {
+			return v
+		}
+	}
+	return ""
+}
+
+// hiddenRules returns a warning for each rule that never decides.
 func (p *Policy) hiddenRules() (remarks []string) {
 	for i, r := range p.rules {
-		lines := r.hiddenBy(p.rules[:i])
-		if len(lines) == 0 {
-			continue
+		if hiders := r.hiddenBy(p.rules[:i]); len(hiders) > 0 {
+			remarks = append(remarks, p.neverDecides(&r, hiders)+": "+unhide(hiders))
 		}
-		earlier := "the rule in line %s comes first and fits"
-		if len(lines) > 1 {
-			earlier = "the rules in lines %s come first and fit"
-		}
-		remarks = append(remarks, fmt.Sprintf("%s:%d: this rule never decides anything, because "+earlier+" all its callers and locks: move it above line %d, or delete it",
-			p.file, r.line, listOf(lines), lines[0]))
 	}
 	return remarks
 }
 
-// hiddenBy returns the sorted lines of the earlier rules that together fit every caller and lock
-// of r. It returns nil if they leave something for r to decide.
-func (r *rule) hiddenBy(earlier []rule) (lines []int) {
+func (p *Policy) neverDecides(r *rule, hiders []*rule) string {
+	earlier := "the rule in line %s comes first and fits"
+	if len(hiders) > 1 {
+		earlier = "the rules in lines %s come first and fit"
+	}
+	return fmt.Sprintf("%s:%d: this rule never decides anything, because "+earlier+" all its callers and locks", p.file, r.line, linesOf(hiders))
+}
+
+func unhide(hiders []*rule) string {
+	return fmt.Sprintf("move it above line %d, or delete it", hiders[0].line)
+}
+
+// hiddenBy returns the earlier rules that together fit every caller and lock of r, in their order. It
+// returns nil if they leave something for r to decide. A group hides none of its users, because each
+// process has its own list of groups.
+func (r *rule) hiddenBy(earlier []rule) (hiders []*rule) {
+	var found []int
 	for _, who := range r.who {
 		for _, pattern := range r.patterns() {
 			i := slices.IndexFunc(earlier, func(e rule) bool { return e.includes(who, pattern) })
 			if i < 0 {
 				return nil
 			}
-			lines = append(lines, earlier[i].line)
+			found = append(found, i)
 		}
 	}
-	slices.Sort(lines)
-	return slices.Compact(lines)
+	slices.Sort(found)
+	for _, i := range slices.Compact(found) {
+		hiders = append(hiders, &earlier[i])
+	}
+	return hiders
 }
 
 // includes reports whether r fits every caller that who selects, for every lock that pattern matches.
@@ -86,11 +124,11 @@ func patternIncludes(wide, narrow string) bool {
 	return fsm.Matches(wide, narrow)
 }
 
-// listOf returns numbers as in "2, 5, 8".
-func listOf(numbers []int) string {
-	words := make([]string, len(numbers))
-	for i, n := range numbers {
-		words[i] = strconv.Itoa(n)
+// linesOf returns the lines of the rules, as in "2, 5, 8".
+func linesOf(rules []*rule) string {
+	words := make([]string, len(rules))
+	for i, r := range rules {
+		words[i] = strconv.Itoa(r.line)
 	}
-	return strings.Join(words, ", ")
+	return strings.Join(slices.Compact(words), ", ")
 }

@@ -49,6 +49,31 @@ func TestRulesThatNeverDecide(t *testing.T) {
 	}
 }
 
+func TestAHiddenRuleIsAnErrorIfItsHiderAllowsMore(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		rules []string // the first is in line 2
+		want  string
+	}{
+		{"a denial after a permission", []string{"who: anyone, may: take", "locks: bank/*, who: user:1, may: []"},
+			"/etc/policy.yaml:3: this rule never decides anything, because the rule in line 2 comes first and fits all its callers and locks, " +
+				"and line 2 allows take: move it above line 2, or delete it"},
+		{"other verbs", []string{"who: anyone, may: force-release", "who: user:1, may: take"}, "line 2 allows force-release"},
+		{"one of two hiders", []string{"who: user:1, may: []", "who: user:2, may: read", "who: [user:1, user:2], may: []"}, "line 3 allows read"},
+		{"a user by name and by number", []string{"who: user:bank, may: take", "who: user:1000, may: read"}, "line 2 allows take"},
+
+		{"the hider allows less", []string{"who: anyone, may: read", "who: user:1, may: take"}, "<nil>"},
+		{"take includes read", []string{"who: anyone, may: [take, read]", "who: user:1, may: take"}, "<nil>"},
+		{"an exception comes first", []string{"who: user:1, may: take", "who: anyone, may: []"}, "<nil>"},
+		{"an exception before the hider", []string{"who: user:1, may: take", "who: anyone, may: []", "who: anyone, may: []"}, "<nil>"},
+	} {
+		text := "rules:\n- {" + strings.Join(c.rules, "}\n- {") + "}\n"
+		if err := parsed(t, text).WithIDs(ids).Check(); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%s: got %v, want %s", c.name, err, c.want)
+		}
+	}
+}
+
 // words returns all words of up to n of these letters.
 func words(letters string, n int) []string {
 	all := []string{""}

@@ -43,6 +43,7 @@ func Parse(file, text string) (*Policy, error) {
 	if len(p.rules) == 0 && len(r.errs) == 0 {
 		r.fail(top, "there are no rules, so nobody could take a lock: to allow everything, write rules: [{who: anyone, may: [take, read]}]")
 	}
+	r.refuseTyposThatAllowMore(p.rules)
 	p.typos = r.typos
 	return p, errors.Join(r.errs...)
 }
@@ -52,12 +53,31 @@ type reader struct {
 	file  string
 	errs  []error
 	typos []string
+	// unquoted has the typos in words without quotes, since the current rule began.
+	unquoted []string
 }
 
 // warn records a probable typo in word. It does nothing if typo is empty.
 func (r *reader) warn(word *yaml.Node, typo string) {
-	if typo != "" {
-		r.typos = append(r.typos, fmt.Sprintf("%s:%d: %q probably matches nothing, because it %s", r.file, word.Line, word.Value, typo))
+	if typo == "" {
+		return
+	}
+	text := fmt.Sprintf("%s:%d: %q probably matches nothing, because it %s", r.file, word.Line, word.Value, typo)
+	r.typos = append(r.typos, text)
+	if word.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) == 0 {
+		r.unquoted = append(r.unquoted, text)
+	}
+}
+
+// refuseTyposThatAllowMore makes a rule's typos errors if a later rule allows more, because that one
+// would decide in its place. A name that only looks like a typo is written between quotes.
+func (r *reader) refuseTyposThatAllowMore(rules []rule) {
+	for i, restricting := range rules {
+		for _, typo := range restricting.typos {
+			if at := slices.IndexFunc(rules[i:], func(later rule) bool { return later.allowsMore(&restricting) != "" }); at >= 0 {
+				r.errs = append(r.errs, fmt.Errorf("%s. Line %d allows more, and could decide instead. If the word is right, put it between quotes", typo, rules[i+at].line))
+			}
+		}
 	}
 }
 
@@ -162,6 +182,7 @@ func (r *reader) words(n *yaml.Node) (words []*yaml.Node) {
 
 func (r *reader) rule(n *yaml.Node) rule {
 	out := rule{line: n.Line}
+	r.unquoted = nil
 	r.mapping(n, "a rule", fields{
 		"locks": func(n *yaml.Node) { out.locks = r.locks(n) },
 		"who":   func(n *yaml.Node) { out.who = r.who(n) },
@@ -174,6 +195,7 @@ func (r *reader) rule(n *yaml.Node) rule {
 		"who": "write anyone if the rule is for everybody",
 		"may": "write [] if the rule allows nothing",
 	})
+	out.typos = r.unquoted
 	return out
 }
 

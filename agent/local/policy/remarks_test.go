@@ -57,3 +57,21 @@ func TestTyposInPatterns(t *testing.T) {
 		}
 	}
 }
+
+func TestATypoIsAnErrorIfALaterRuleAllowsMore(t *testing.T) {
+	for _, c := range []struct {
+		first, second string
+		refused       bool
+	}{
+		{"locks: bank/, who: anyone, may: []", "who: anyone, may: read", true},
+		{"who: pod:web-0, may: read", "who: anyone, may: take", true},
+		{`locks: "monthly report", who: anyone, may: []`, "who: anyone, may: take", false},
+		{"locks: bank/, who: user:1, may: take", "who: anyone, may: read", false},
+		{"locks: a, who: anyone, may: take", "locks: bank/, who: anyone, may: []", false},
+	} {
+		_, err := Parse("p.yaml", "rules:\n- {"+c.first+"}\n- {"+c.second+"}\n")
+		if (err != nil) != c.refused || c.refused && !strings.Contains(err.Error(), "Line 3 allows more") {
+			t.Errorf("%s, then %s: got %v, want a refusal: %t", c.first, c.second, err, c.refused)
+		}
+	}
+}
