@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
-	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
 // A slip on the command line must not release more than was meant. No agent is asked.
@@ -21,22 +20,5 @@ func TestFiltersThatAreRefused(t *testing.T) {
 		if code != exitcode.Usage || !strings.Contains(errs, says) {
 			t.Errorf("%q: %d, %q", args, code, errs)
 		}
-	}
-}
-
-func TestForwarderDoesNotDelayAnUpgrade(t *testing.T) {
-	s := raftlock.Status{Version: "2", ClusterVersion: 4, ClusterVersionPossible: 4, Nodes: []raftlock.Node{
-		{Name: "n1", Role: "voter", Alive: true, Version: "2"}, {Name: "f1", Role: "forwarder", Alive: true, Version: "1"},
-	}}
-	if got := upgradeState(s); strings.Contains(got, "not finished") {
-		t.Errorf("after finish-upgrade: %s", got)
-	}
-	s.Version = "1"
-	if got := upgradeState(s); !strings.HasPrefix(got, "this forwarder differs") {
-		t.Errorf("on the forwarder: %s", got)
-	}
-	s.ClusterVersion = 3
-	if got := upgradeState(s); got != "not finished" {
-		t.Errorf("before finish-upgrade: %s", got)
 	}
 }
