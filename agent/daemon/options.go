@@ -262,8 +262,8 @@ func (o Options) Remarks() (remarks []string) {
 	remarks = append(remarks, o.tenantsRemarks()...)
 	remarks = append(remarks, o.keyRemarks()...)
 	remarks = append(remarks, o.addressRemarks()...)
-	if o.Role != RoleTenant && (o.TokenFile != "" || o.Prefix != "") {
-		remarks = append(remarks, "--token-file and --prefix are ignored without --role tenant")
+	if o.Role != RoleTenant && o.TokenFile != "" {
+		remarks = append(remarks, "--token-file is ignored without --role tenant")
 	}
 	if o.Dev || o.Role == RoleTenant || membership.Belongs(&dataDir{path: o.DataDir}) {
 		return remarks

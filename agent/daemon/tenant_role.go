@@ -31,6 +31,7 @@ const (
 func (o Options) validateTenant(bad complain) {
 	if o.Role != RoleTenant {
 		bad(len(o.ServerPins) > 0, "--server-pin is only for --role tenant, but the role is %s: change one of the two", o.Role)
+		bad(o.Prefix != "", "--prefix %.40q is only for --role tenant, but the role is %s, so names would mean other locks than you expect: change one of the two", o.Prefix, o.Role)
 		return
 	}
 	bad(len(o.Join) == 0, "--role tenant needs --join: give the host, or host:port, of the servers' port for tenants")

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -80,7 +81,9 @@ func load(s *pflag.FlagSet, env map[string]string, from origins, standard string
 	if reading != nil {
 		return "", remarks, errors.Join(err, reading)
 	}
-	return path, remarks, errors.Join(err, setFromFile(s, path, text, from))
+	err = errors.Join(err, setFromFile(s, path, text, from))
+	misspelt, unprotected := findMisspelt(s, env)
+	return path, append(remarks, misspelt...), errors.Join(err, unprotected)
 }
 
 // setFromEnvironment sets every flag that was not given on the command line and has an
@@ -106,7 +109,7 @@ func setFromEnvironment(s *pflag.FlagSet, env map[string]string) (remarks []stri
 			f.Changed = true
 		}
 	})
-	return append(remarks, findMisspelt(s, env)...), errors.Join(errs...)
+	return remarks, errors.Join(errs...)
 }
 
 // serviceVariable matches the service-link variables that Kubernetes and Docker inject into
@@ -117,10 +120,15 @@ func isServiceVariable(name, value string) bool {
 	return serviceVariable.MatchString(name + "=" + value)
 }
 
-// findMisspelt returns warnings about variables that are not settings, but have a similar
-// name.
-func findMisspelt(s *pflag.FlagSet, env map[string]string) (remarks []string) {
-	for name, value := range env {
+// protective lists the settings without which an agent works, but gives more access, keeps no record, or
+// takes other locks than were meant.
+var protective = []string{"policy-file", "socket-group", "audit-log", "prefix"}
+
+// findMisspelt returns warnings about variables that are not settings, but have a similar name. They may be
+// another program's, so one is an error only if it resembles a protective setting that is not given.
+func findMisspelt(s *pflag.FlagSet, env map[string]string) (remarks []string, err error) {
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		value := env[name]
 		key, ours := strings.CutPrefix(name, envPrefix)
 		flag := strings.ReplaceAll(strings.ToLower(key), "_", "-")
 		if !ours || s.Lookup(flag) != nil || flag == "token" /* raftlock run sets it */ || isServiceVariable(name, value) {
@@ -128,12 +136,13 @@ func findMisspelt(s *pflag.FlagSet, env map[string]string) (remarks []string) {
 		}
 		if instead := ourSettings(flag, names(s, notInEnvironment), variable); instead != "" {
 			remarks = append(remarks, fmt.Sprintf("%s is ignored: no setting has this name. %s", name, instead))
-		} else if near := typed.Nearest(flag, names(s, notInEnvironment)); near != "" {
+		} else if near := typed.Nearest(flag, names(s, notInEnvironment)); slices.Contains(protective, near) && !s.Changed(near) && value != "" {
+			err = errors.Join(err, fmt.Errorf("%s: no setting has this name: write %s, or unset it", name, variable(near)))
+		} else if near != "" {
 			remarks = append(remarks, fmt.Sprintf("%s is ignored: no setting has this name. Did you mean %s?", name, variable(near)))
 		}
 	}
-	slices.Sort(remarks)
-	return remarks
+	return remarks, err
 }
 
 // names returns the names of all visible flags, except those in except.

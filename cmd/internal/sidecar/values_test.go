@@ -239,3 +239,21 @@ func TestSettingsThatEndWithinACharacterAreRefused(t *testing.T) {
 		t.Errorf("%d, %s", code, errs)
 	}
 }
+
+func TestAMisspeltProtectiveVariableIsAnError(t *testing.T) {
+	policy := written(t, "rules: [{who: anyone, may: read}]\n")
+	for _, c := range []struct {
+		variable, file, says string
+		code                 int
+	}{
+		{"RAFTLOCK_POLICY", "", "RAFTLOCK_POLICY: no setting has this name: write RAFTLOCK_POLICY_FILE", 64},
+		{"RAFTLOCK_AUDITLOG", "", "write RAFTLOCK_AUDIT_LOG", 64},
+		{"RAFTLOCK_POLICY", "policy-file: " + policy, "warning: RAFTLOCK_POLICY is ignored", 0},
+		{"RAFTLOCK_BIN", "", "warning: RAFTLOCK_BIN is ignored", 0},
+	} {
+		code, _, errs := try(map[string]string{c.variable: policy}, "", "config", "check", "--config", written(t, "expect: 1\n"+c.file))
+		if code != c.code || !strings.Contains(errs, c.says) {
+			t.Errorf("%s with %q: got status %d and %q, want %d and %q", c.variable, c.file, code, errs, c.code, c.says)
+		}
+	}
+}
