@@ -239,13 +239,16 @@ func renewals(c *cluster, at *agent) {
 	})
 }
 
-// plainThroughTwo acquires a lock twice for the same owner, through two agents. This must
+// plainThroughTwo sends one acquire through two agents. This must
 // count as one grant and one renewal.
 func plainThroughTwo(c *cluster, one, other *agent) {
 	c.t.Helper()
 	post := func(a *agent, what string) func() {
 		return func() {
-			body := `{"key":"p","owner":"me","ttl":"6s"}`
+			body := `{"key":"p","owner":"me","ttl":"6s","request_id":"r"}`
+			if what == "release" {
+				body = `{"key":"p","owner":"me"}`
+			}
 			if text, status, err := a.http(http.MethodPost, "/locks/"+what, body); err != nil || status != http.StatusOK {
 				c.t.Fatalf("%s through %s: %d %s, %v", what, a.name, status, text, err)
 			}

@@ -123,8 +123,9 @@ func TestCurl(t *testing.T) {
 	r := c.roles()
 	a, b := r.others[0], r.voters[0]
 	const key, body = "jobs/nightly//x", `{"key":"jobs/nightly//x","owner":"me","ttl":"30s"}`
+	const repeatable = `{"key":"jobs/nightly//x","owner":"me","ttl":"30s","request_id":"r"}`
 	began := time.Now()
-	first := a.post("acquire", body).is(t, 200, "")
+	first := a.post("acquire", repeatable).is(t, 200, "")
 	if l := first.Lock; l.Key != key || l.Owner != "me" || l.TTL != "30s" || l.Version == 0 {
 		t.Errorf("acquired %s", first.Raw)
 	}
@@ -133,7 +134,8 @@ func TestCurl(t *testing.T) {
 		t.Errorf("expires_at is %s after the request (%v): %s", d, err, first.Raw)
 	}
 	for name, at := range map[string]*agent{"the same agent": a, "another agent": b, "the leader's": r.leader} {
-		if again := at.post("acquire", body).is(t, 200, ""); again.Lock.Version != first.Lock.Version {
+		at.post("acquire", body).is(t, 409, "HELD")
+		if again := at.post("acquire", repeatable).is(t, 200, ""); again.Lock.Version != first.Lock.Version {
 			t.Errorf("repeated at %s: %s after %s", name, again.Raw, first.Raw)
 		}
 	}
@@ -342,7 +344,7 @@ func TestLimitsOfAUser(t *testing.T) {
 	c.whole(2*formTime, 1)
 	held := a.post("acquire", `{"key":"limit","owner":"me","ttl":"5m"}`).is(t, 200, "")
 	for range 4 {
-		a.startCurl("/locks/acquire", "--data", `{"key":"limit","owner":"you","ttl":"5m","wait":"1m"}`)
+		a.startCurl("/locks/acquire", "--data", `{"key":"limit","owner":"you","ttl":"5m","wait":"1m","request_id":"r"}`)
 	}
 	// A read could take the place of one that is about to wait. Scrapes are not counted.
 	until(t, formTime, "four wait", func() error {
@@ -370,10 +372,11 @@ func TestLimitsOfAUser(t *testing.T) {
 		t.Fatalf("%d requests were answered:\n%.200s", 3*burst, many)
 	}
 	// One request is still allowed for each second that has passed.
-	refused, release, reason := a.post("acquire", `{"key":"limit","owner":"me","ttl":"5m"}`), 409, "NOT_HELD"
+	const again = `{"key":"limit","owner":"me","ttl":"5m","request_id":"again"}`
+	refused, release, reason := a.post("acquire", again), 409, "NOT_HELD"
 	for allowed := 0; refused.Status == 200 && allowed <= int((clock()-began)/time.Second); allowed++ {
 		release, reason = 200, ""
-		refused = a.post("acquire", `{"key":"limit","owner":"me","ttl":"5m"}`)
+		refused = a.post("acquire", again)
 	}
 	refused.is(t, 429, "RATE_LIMITED")
 	if refused.Error.Applied != "no" || !strings.Contains(refused.Error.Message, "retry in") {

@@ -11,7 +11,7 @@ import (
 func TestRenewalAfterALateAnswer(t *testing.T) {
 	k := BackgroundHolder{TTL: 30 * time.Second}
 	for left, want := range map[time.Duration]time.Duration{
-		time.Minute:      10 * time.Second, // another process with the same owner name has a longer TTL
+		time.Minute:      10 * time.Second, // raftlock renew has raised the TTL
 		29 * time.Second: 9 * time.Second,
 		5 * time.Second:  0,
 		-time.Second:     0,
