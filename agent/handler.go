@@ -56,6 +56,7 @@ func (a *Agent) Link(h *linkpb.Hello, w *linkpb.Welcome, conn link.DownConn) {
 
 // Answer serves a unary request from another agent.
 func (a *Agent) Answer(ctx context.Context, q *linkpb.Question) (*linkpb.Answer, error) {
+	a.recovery.Hear(q.Successors)
 	out := &linkpb.Answer{ClusterId: a.ClusterID(), ServerId: a.ServerID(), Agent: a.cfg.Name, Incarnation: a.cfg.Incarnation}
 	switch q := q.Question.(type) {
 	case *linkpb.Question_Term:
@@ -80,6 +81,7 @@ func (a *Agent) Answer(ctx context.Context, q *linkpb.Question) (*linkpb.Answer,
 	default:
 		return nil, errors.New("unknown type of peer request; the agents may run different versions")
 	}
+	out.Successors = a.recovery.Successors() // last, so that it is no older than the rest of the answer
 	return out, nil
 }
 

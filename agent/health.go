@@ -71,13 +71,15 @@ func (a *Agent) statusWithoutDetour() *api.StatusResponse {
 
 // Started reports whether this agent has been ready since its start. It is for a health check that
 // destroys hosts, so it is also true for a member that restarted into a cluster without a quorum: its
-// disk may have the last copy of the locks.
+// disk may have the last copy of the locks. The same goes for a cluster that a recovery has stopped, which an
+// administrator may yet keep.
 func (a *Agent) Started() bool {
 	if a.wasReady.Load() {
 		return true
 	}
 	v, node := health.Of(a.statusWithoutDetour()), a.Node()
-	if v.Ready() || v.Has(health.NoQuorum) && node != nil && node.HasState() && a.cfg.Clock()-a.startedAt >= survivorAfter {
+	survives := v.Has(health.NoQuorum) && node != nil && node.HasState() || a.recovery.Stopped()
+	if v.Ready() || survives && a.cfg.Clock()-a.startedAt >= survivorAfter {
 		a.wasReady.Store(true)
 	}
 	return a.wasReady.Load()

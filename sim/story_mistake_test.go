@@ -10,22 +10,25 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// A voter was only cut off, and an administrator made a new cluster from its state. A new host
-// that sees both clusters joins none of them. When the new cluster is gone, the host joins the
+// recoverByMistake cuts a voter off, and makes a new cluster from its state. undo ends the cut.
+func (c *Cluster) recoverByMistake() (cut *Member, undo func()) {
+	cut = c.otherThan(c.Leader())
+	c.caughtUp(cut)
+	time.Sleep(2 * time.Second)
+	undo = c.W.Net.Isolate(cut.Host)
+	c.Wait(time.Minute, "host that knows that it is cut off", func() bool { return cut.Agent().Reach() != api.Reason_REASON_OK })
+	c.recoverAt(cut)
+	return cut, undo
+}
+
+// Gossip shows a cluster that was recovered by mistake, but it answers no question. The old cluster works on, also
+// while its voters restart in turn, and a new host joins neither. When the new cluster is gone, the host joins the
 // old one. And after a power cut the old voters go on, although they had seen the new cluster.
-func TestStoryMistakenClusterIsGone(t *testing.T) {
+func TestStoryRecoveryThatWasAMistake(t *testing.T) {
 	story(t, func(c *Cluster) {
 		c.Checks.blind()
 		old := c.Leader().Agent().ClusterID()
-		cut := c.otherThan(c.Leader())
-		c.caughtUp(cut)
-		time.Sleep(2 * time.Second)
-		undo := c.W.Net.Isolate(cut.Host)
-		c.Wait(time.Minute, "host that knows that it is cut off", func() bool { return cut.Agent().Reach() != api.Reason_REASON_OK })
-		result, err := cut.Agent().Recovery().Recover(context.Background(), recovery.Options{Now: true})
-		c.must("recover", err)
-		c.Wait(time.Minute, "second cluster", func() bool { return cut.Agent().ClusterID() == result.ClusterID && cut.Agent().Leading() })
-		undo()
+		cut, _ := c.recoverByMistake()
 		for _, m := range c.votersBut(cut) { // each of them sees the new cluster before it reaches its leader
 			m.Host.Restart()
 			c.Wait(time.Minute, m.Host.Name+" that votes again", func() bool { return m.node() != nil && m.Agent().Reach() == api.Reason_REASON_OK })

@@ -46,17 +46,10 @@ func TestStoryRecover(t *testing.T) {
 		for _, m := range c.votersBut(left) {
 			m.Host.Restart()
 		}
-		time.Sleep(time.Minute)
-		for _, m := range c.Voters {
-			if m == left {
-				continue
-			}
-			if m.node() != nil || !strings.Contains(m.Agent().Doing(), "raftlock admin follow") {
-				c.Fatal("%s votes: %t; it says %q", m.Host.Name, m.node() != nil, m.Agent().Doing())
-			}
+		c.stayStopped(c.votersBut(left)...)
+		for _, m := range c.votersBut(left) {
 			if m == c.otherThan(left) { // the administrator first types the wrong command
-				_, err := m.Agent().Recovery().Disown()
-				c.must("disown", err)
+				c.disownIsRefused(m)
 			}
 			followed, err := m.Agent().Recovery().Follow(context.Background(), "")
 			if err != nil || followed != result.ClusterID || followed == old {
@@ -258,41 +251,6 @@ func TestStoryRestoreWhereTheLocksAreOld(t *testing.T) {
 	})
 }
 
-// A host was only cut off, and an administrator took the others for lost. When the network is
-// whole again there are two clusters. They do not mix, and the old one goes on, even if all
-// its hosts are restarted one after another.
-func TestStoryRecoveryThatWasAMistake(t *testing.T) {
-	story(t, func(c *Cluster) {
-		c.Checks.blind()
-		cut := c.otherThan(c.Leader())
-		c.caughtUp(cut)
-		time.Sleep(2 * time.Second)
-		undo := c.W.Net.Isolate(cut.Host)
-		c.Wait(time.Minute, "host that knows that it is cut off", func() bool { return cut.Agent().Reach() != api.Reason_REASON_OK })
-		result, err := cut.Agent().Recovery().Recover(context.Background(), recovery.Options{Now: true})
-		c.must("recover", err)
-		c.Wait(time.Minute, "second cluster", func() bool { return cut.Agent().ClusterID() == result.ClusterID && cut.Agent().Leading() })
-		undo()
-		old := c.Forwarders[0].Agent().ClusterID()
-		for _, m := range c.Voters {
-			if m == cut {
-				continue
-			}
-			m.Host.Restart()
-			c.Wait(time.Minute, m.Host.Name+" that votes again", func() bool {
-				return m.node() != nil && m.Agent().ClusterID() == old && m.Agent().Reach() == api.Reason_REASON_OK
-			})
-			time.Sleep(5 * time.Second)
-		}
-		if c.Forwarders[0].Agent().Reach() != api.Reason_REASON_OK || !cut.Agent().Leading() {
-			c.Fatal("one of the two clusters does not work any more")
-		}
-		if servers := cut.Agent().Raft().Servers(); len(servers) != 1 {
-			c.Fatal("the new cluster has the servers %v", servers)
-		}
-	})
-}
-
 // All voters have lost their disks. One of the other hosts begins without locks. A host that
 // is new, and one that still belongs to the lost cluster, belong to the new one in the end.
 func TestStoryRecoverWithoutAnyDisk(t *testing.T) {
@@ -379,16 +337,8 @@ func TestStoryDisown(t *testing.T) {
 			m.Host.Restart()
 		}
 		time.Sleep(20 * time.Second)
-		for _, m := range c.Voters {
-			if m == left {
-				continue
-			}
-			if m.node() != nil {
-				c.Fatal("%s votes", m.Host.Name)
-			}
-			_, err := m.Agent().Recovery().Disown()
-			c.must("disown", err)
-		}
+		c.stayStopped(c.votersBut(left)...)
+		c.disown(c.otherThan(left))
 		if l := c.WaitLeader(time.Minute); l.Agent().ClusterID() != old {
 			c.Fatal("the leader belongs to %s, not to %s", l.Agent().ClusterID(), old)
 		}

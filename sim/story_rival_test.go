@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -41,8 +42,51 @@ func (c *Cluster) surveysIn(long time.Duration) map[string]int {
 	return maps.Clone(asked)
 }
 
-// The lost voters boot before their network, and revive the old cluster. Every agent says on which side it is, and
-// goes on serving. Only the two leaders ask. When the old voters are stopped, the notice ends.
+// stayStopped ends the story unless these agents run no Raft server for a minute, and name both ways out.
+func (c *Cluster) stayStopped(members ...*Member) {
+	for range 60 {
+		for _, m := range members {
+			if m.node() != nil {
+				c.Fatal("%s runs Raft in the old cluster", m.Host.Name)
+			}
+		}
+		time.Sleep(time.Second)
+	}
+	for _, m := range members {
+		s := c.statusAt(m)
+		both := strings.Contains(s.Doing, "raftlock admin follow") && strings.Contains(s.Doing, "raftlock admin disown")
+		if v := health.Of(s); !both || !s.Replaced || v.Grants() || v.Ready() {
+			c.Fatal("%s says %q, with the verdict %q; want both ways from an agent that does not serve", m.Host.Name, s.Doing, v)
+		}
+		// Neither the watchdog nor a health check that destroys hosts may act.
+		c.must("progress of "+m.Host.Name, m.Agent().Progress(context.Background()))
+		if !m.Agent().Started() {
+			c.Fatal("%s does not count as started", m.Host.Name)
+		}
+	}
+}
+
+// awaitStop waits until none of these agents runs Raft.
+func (c *Cluster) awaitStop(members ...*Member) {
+	c.Wait(10*time.Second, "old cluster that has stopped", func() bool {
+		return !slices.ContainsFunc(members, func(m *Member) bool { return m.node() != nil })
+	})
+}
+
+func (c *Cluster) disown(m *Member) {
+	_, err := m.Agent().Recovery().Disown(context.Background(), false)
+	c.must("disown", err)
+}
+
+func (c *Cluster) disownIsRefused(m *Member) {
+	_, err := m.Agent().Recovery().Disown(context.Background(), true)
+	if _, refused := errors.AsType[recovery.Refusal](err); !refused || !strings.Contains(err.Error(), "has a leader") {
+		c.Fatal("disown on %s returns %v, want a refusal because the recovered cluster has a leader", m.Host.Name, err)
+	}
+}
+
+// The lost voters boot before their network, and revive the old cluster. It stops when the two meet, and its holder
+// loses its lock. The recovered cluster goes on, and takes the old hosts in.
 func TestStoryOldClusterReturns(t *testing.T) {
 	story(t, func(c *Cluster) {
 		c.Checks.blind()
@@ -58,42 +102,112 @@ func TestStoryOldClusterReturns(t *testing.T) {
 			m.Host.Restart()
 		}
 		c.served(old, lost...)
+		const ttl = 10 * time.Second
+		inOld, inRecovered := c.lock(c.open(lost[0], "old", ttl), "x"), c.lock(c.open(left, "recovered", ttl), "x")
 		undo()
 		for _, m := range lost {
 			for _, other := range kept {
 				c.Pool.Hide(m.Host, other.Host, false)
 			}
 		}
-		time.Sleep(20 * time.Second)
-
-		var leaders []string
-		for _, m := range c.Members() {
-			want := "this host is in the recovered cluster " + recovered + ", and the old cluster " + old + " has a leader too"
-			if slices.Contains(lost, m) {
-				want = "this host is in the old cluster " + old + ", and the recovered cluster " + recovered + " has a leader too"
-			}
-			s := c.statusAt(m)
-			if v := health.Of(s); !strings.Contains(s.Doing, want) || !v.Ready() || !v.Grants() || !m.Agent().Started() {
-				c.Fatal("%s says %q, with the verdict %q; want %q from an agent that serves", m.Host.Name, s.Doing, v, want)
-			}
-			if m.Agent().Leading() {
-				leaders = append(leaders, m.Host.Name)
-			}
+		c.awaitStop(lost...)
+		time.Sleep(ttl)
+		if inOld.Valid() || !inRecovered.Valid() {
+			c.Fatal("the hold in the old cluster is valid: %t, and that in the recovered one: %t", inOld.Valid(), inRecovered.Valid())
 		}
-		if _, err := lost[0].Agent().Recovery().Follow(context.Background(), ""); err == nil || !strings.Contains(err.Error(), "stop all agents of the old cluster") {
-			c.Fatal("follow on a host of the old cluster returns %v, want the advice to stop that cluster", err)
-		}
-		if asked := c.surveysIn(time.Minute); !slices.Equal(slices.Sorted(maps.Keys(asked)), leaders) {
-			c.Fatal("the questions by host are %v, want some from each of the leaders %v, and no others", asked, leaders)
-		}
-
-		for _, m := range lost {
-			m.Host.PowerOff()
-		}
+		c.stayStopped(lost...)
 		for _, m := range kept {
-			c.Wait(20*time.Second, m.Host.Name+" without a problem", func() bool { return m.Agent().Problems() == problem.List{} })
+			if got := m.Agent().Problems(); got != (problem.List{}) {
+				c.Fatal("%s in the recovered cluster says %q", m.Host.Name, got)
+			}
 		}
-	}, func(cfg *ClusterConfig) { cfg.Voters = 3 })
+		for _, m := range lost {
+			_, err := m.Agent().Recovery().Follow(context.Background(), "")
+			c.must("follow", err)
+		}
+		c.served(recovered, lost...)
+	}, threeVoters)
+}
+
+// Only the old leader reaches the recovered cluster, which then vanishes. No other voter takes over, not after a power
+// cut either, and not with a voter that was off during the stop.
+func TestStoryOldClusterStaysStopped(t *testing.T) {
+	story(t, func(c *Cluster) {
+		c.Checks.blind()
+		leader := c.Leader()
+		cut, undo := c.recoverByMistake()
+		others := slices.DeleteFunc(c.votersBut(cut), func(m *Member) bool { return m == leader })
+		for _, m := range c.Members() {
+			if m != leader && m != cut {
+				c.hideFrom(m, cut)
+				c.W.Net.Firewall("hide the recovered cluster from "+m.Host.Name, Wall{}, func(from, to *Host) bool { return from == m.Host && to == cut.Host })
+			}
+		}
+		away := others[0]
+		away.Host.PowerOff()
+		undo()
+		c.awaitStop(append(others[1:], leader)...)
+		c.disownIsRefused(others[1]) // it does not reach the recovered cluster itself
+		cut.Host.PowerOff()
+		c.stayStopped(append(others[1:], leader)...)
+
+		leader.Host.PowerOff()
+		for _, m := range others {
+			m.Host.Restart()
+		}
+		time.Sleep(time.Second)
+		c.stayStopped(append(others, c.Forwarders...)...)
+	})
+}
+
+// The old cluster is kept by one command on a host without a vote. That waits for the recovered cluster's lease, and
+// the tokens continue above that one's. Voters with new disks are not stopped by it either.
+func TestStoryOldClusterIsKept(t *testing.T) {
+	for _, previous := range []bool{false, true} { // the previous cluster version raises the tokens with another command
+		story(t, func(c *Cluster) {
+			c.Checks.blind()
+			old := c.Leader().Agent().ClusterID()
+			cut, undo := c.recoverByMistake()
+			voters := c.votersBut(cut)
+			const ttl = 2 * time.Minute
+			theirs := c.lock(c.open(cut, "recovered", ttl), "x")
+			undo()
+			c.awaitStop(voters...)
+			c.disownIsRefused(c.Forwarders[0])
+
+			cut.Host.PowerOff()
+			began := time.Now()
+			c.disown(c.Forwarders[0])
+			ours := c.lock(c.open(c.Forwarders[0], "old", ttl), "x")
+			if waited := time.Since(began); waited < ttl || ours.Token <= theirs.Token {
+				c.Fatal("after %v the token is %d, want one above %d after %v", waited, ours.Token, theirs.Token, ttl)
+			}
+
+			spare := c.Candidates[0]
+			for _, m := range voters {
+				c.waitVoters(3, 5*time.Minute)
+				time.Sleep(10 * time.Second)
+				m.Host.PowerOff()
+				m.Host.Disk.Wipe()
+				m.Host.Restart()
+				c.served(old, m)
+				c.Wait(5*time.Minute, m.Host.Name+" that runs Raft again", func() bool { return m.node() != nil })
+			}
+			time.Sleep(time.Minute)
+			cut.Host.Restart()
+			time.Sleep(time.Minute)
+			for _, m := range append(voters, spare) {
+				if says := m.Agent().Doing(); m.node() == nil || !strings.Contains(says, "stop all agents of the disowned cluster") {
+					c.Fatal("%s runs Raft: %t; it says %q", m.Host.Name, m.node() != nil, says)
+				}
+			}
+			if next := c.lock(c.open(c.Forwarders[1], "later", ttl), "y"); !ours.Valid() || next.Token > ours.Token+1<<41 {
+				c.Fatal("valid: %t; the tokens have gone from %d to %d, want them raised only once", ours.Valid(), ours.Token, next.Token)
+			}
+		}, func(cfg *ClusterConfig) {
+			cfg.Voters, cfg.Candidates, cfg.Old, cfg.ReplaceAfter = 3, 1, previous, 30*time.Second
+		})
+	}
 }
 
 // After an ordinary recovery, a lost voter returns and waits for an administrator. The recovered cluster neither asks
@@ -107,5 +221,5 @@ func TestStoryWaitingVoterIsNoRival(t *testing.T) {
 		if asked, says := c.surveysIn(time.Minute)[left.Host.Name], left.Agent().Doing(); asked > 0 || says != "" {
 			c.Fatal("the new leader asks %d questions, and says %q; want none, and nothing", asked, says)
 		}
-	}, func(cfg *ClusterConfig) { cfg.Voters = 3 })
+	}, threeVoters)
 }

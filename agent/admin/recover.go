@@ -99,14 +99,21 @@ func (d *Server) Follow(ctx context.Context, q *api.FollowRequest) (*api.FollowR
 	return &api.FollowResponse{ClusterId: id}, nil
 }
 
-// Disown makes this agent ignore a cluster that was recovered from its own, so that it can vote in
-// the old cluster again.
-func (d *Server) Disown(ctx context.Context, _ *api.DisownRequest) (*api.DisownResponse, error) {
-	id, err := d.Recovery.Disown()
+// Disown keeps this agent's cluster, although another was recovered from it. It can take long, because it waits until
+// that one's leases have expired.
+func (d *Server) Disown(ctx context.Context, q *api.DisownRequest) (*api.DisownResponse, error) {
+	if q.Look {
+		found, err := d.Recovery.LookToDisown(ctx)
+		if err != nil {
+			return nil, d.unrecovered(err)
+		}
+		return &api.DisownResponse{ClusterId: found.ClusterID, LeaseLeftNanos: uint64(found.LeaseLeft)}, nil
+	}
+	id, err := d.Recovery.Disown(ctx, q.Now)
 	if err != nil {
 		return nil, d.unrecovered(err)
 	}
-	d.LogChange(ctx, slog.LevelWarn, "disowned a recovered cluster at the administrator's request", "cluster", id)
+	d.LogChange(ctx, slog.LevelWarn, "disowned a recovered cluster at the administrator's request", "cluster", id, "now", q.Now)
 	return &api.DisownResponse{ClusterId: id}, nil
 }
 

@@ -74,7 +74,13 @@ func (a *Agent) Follow(_ context.Context, r *raftlockv1.FollowRequest) (*raftloc
 	return &raftlockv1.FollowResponse{ClusterId: Child}, nil
 }
 
-// Disown ignores Child.
-func (a *Agent) Disown(context.Context, *raftlockv1.DisownRequest) (*raftlockv1.DisownResponse, error) {
+// Disown ignores Child. A dry run only says how long that would take.
+func (a *Agent) Disown(_ context.Context, r *raftlockv1.DisownRequest) (*raftlockv1.DisownResponse, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if r.Look {
+		return &raftlockv1.DisownResponse{ClusterId: Child, LeaseLeftNanos: uint64(30300 * time.Millisecond)}, nil
+	}
+	a.note("disown now=%t", r.Now)
 	return &raftlockv1.DisownResponse{ClusterId: Child}, nil
 }

@@ -24,7 +24,7 @@ const (
 // earlierLost reports whether all clusters in view from which clusterID was recovered are lost.
 // If one still has a leader, the recovery was a mistake, and joining the recovered cluster could
 // grant locks that are held in the old one. If unsure, earlierLost returns false and sets the
-// status.
+// status. If the old cluster works, and no agent of the recovered one lives, it joins the old one.
 func (b *Bootstrap) earlierLost(ctx context.Context, clusterID string, v snapshot) bool {
 	var unsure []string
 	earlier := slices.DeleteFunc(slices.Clone(v.members), func(m Member) bool {
@@ -32,6 +32,9 @@ func (b *Bootstrap) earlierLost(ctx context.Context, clusterID string, v snapsho
 	})
 	for i, c := range Each(earlier, func(m Member) leaderState { return b.askForLeader(ctx, m) }) {
 		switch m := earlier[i]; {
+		case c == works && !slices.ContainsFunc(alive(v.members), func(m Member) bool { return m.ClusterID == clusterID }):
+			b.joinExisting(ctx, m.ClusterID, v)
+			return false
 		case c == works:
 			v.clusters = []string{m.ClusterID, clusterID}
 			b.reportClusters(v, "")

@@ -66,6 +66,48 @@ func TestRecoveryByMistakeIsNotJoined(t *testing.T) {
 	}
 }
 
+// Gossip lists a crashed agent for a day. Its cluster keeps no new agent out of one that works.
+func TestEndedClusterIsIgnored(t *testing.T) {
+	const kept = "6f1c0ffee0ddf00d6f1c0ffee0ddf00d"
+	works, leaderless := &linkpb.RecoveryAnswer{Leader: true}, &linkpb.RecoveryAnswer{LeaderlessNanos: uint64(time.Minute)}
+	for _, c := range []struct {
+		name, other string
+		dead        bool
+		kept        *linkpb.RecoveryAnswer
+		joins       string
+	}{
+		{"another cluster lives", "beef", false, works, ""},
+		{"it has crashed", "beef", true, works, kept},
+		{"a recovered cluster has crashed", kept + "-1-9c41d7e0", true, works, kept},
+		{"it has crashed, and the old one is lost", kept + "-1-9c41d7e0", true, leaderless, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m := newMemory()
+				m.view = []Member{
+					{Name: "old", ServerID: "old", Address: "at-old", ClusterID: kept},
+					{Name: "other", ServerID: "other", Address: "at-other", ClusterID: c.other, Dead: c.dead},
+				}
+				cfg := m.config()
+				cfg.Ask = recovered{c.kept}
+				b := mustNew(t, cfg)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				_, _ = b.Run(ctx)
+				if got := b.ClusterID(); got != c.joins {
+					t.Fatalf("joins %q, want %q; it says %q", got, c.joins, b.Status().Doing)
+				}
+				if c.joins != "" {
+					_ = b.Watch(ctx)
+					if got := b.Status().Clusters; len(got) != 1 {
+						t.Errorf("as a member, it reports the clusters %q", got)
+					}
+				}
+			})
+		})
+	}
+}
+
 // growing is a view that has one more of the members each second.
 type growing struct {
 	began   time.Time

@@ -12,7 +12,7 @@ import (
 type snapshot struct {
 	members []Member
 	// clusters has the sorted cluster ids that other agents publish. A cluster is left out if
-	// one recovered from it is also in view.
+	// one recovered from it is also in view, or if it has ended: see clustersOf.
 	clusters []string
 	// candidates has the agents eligible to be first voters, possibly including this one,
 	// sorted by name.
@@ -72,15 +72,25 @@ func (b *Bootstrap) readView() snapshot {
 	return v
 }
 
-// clustersOf computes snapshot.clusters.
+// clustersOf computes snapshot.clusters. Gossip lists a crashed agent for a day, so a cluster without a living agent counts
+// as ended if another has one. That does not go for a recovered cluster beside its old one, which earlierLost asks first.
 func (b *Bootstrap) clustersOf(members []Member) []string {
-	clusters := make(map[string]bool)
+	lives := make(map[string]bool)
 	for _, m := range members {
 		if m.ClusterID != "" && !b.isSelf(m) {
-			clusters[m.ClusterID] = true
+			lives[m.ClusterID] = lives[m.ClusterID] || !m.Dead
 		}
 	}
-	return withoutLost(slices.Sorted(maps.Keys(clusters)))
+	all := slices.Sorted(maps.Keys(lives))
+	living := slices.DeleteFunc(slices.Clone(all), func(id string) bool { return !lives[id] })
+	return withoutLost(slices.DeleteFunc(all, func(id string) bool {
+		return len(living) > 0 && !lives[id] && !slices.ContainsFunc(living, func(old string) bool { return Descends(id, old) })
+	}))
+}
+
+// alive returns the agents that gossip reaches.
+func alive(members []Member) []Member {
+	return slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.Dead })
 }
 
 // isSelf reports whether a gossip member is this agent. The entry may be stale, from

@@ -13,7 +13,7 @@ const startPauseMax = 30 * time.Second
 
 // Watch continues after Run has returned. On the bootstrapping agent, it tells the other
 // first voters to start Raft until all have acknowledged, and records that. On every
-// agent, it logs an error if gossip shows more than one cluster id.
+// agent, it logs an error if gossip shows living agents of more than one cluster.
 //
 // It returns the error of ctx when ctx ends, or ErrStore, after which the agent must
 // stop.
@@ -31,7 +31,7 @@ func (b *Bootstrap) Watch(ctx context.Context) error {
 			return err
 		}
 		v := snapshot{members: b.cfg.View.Members()}
-		v.clusters = b.clustersOf(v.members)
+		v.clusters = b.clustersOf(alive(v.members))
 		wait := time.Hour // nothing to do until the view or the record changes
 		if b.reportClusters(v, rec.Cluster) {
 			wait = warnInterval

@@ -19,6 +19,9 @@ const watchInterval = 2 * time.Second
 // its own. When restarted, the agent waits without starting Raft.
 var ErrHeldBack = errors.New("the voters of this cluster were lost, and another cluster was made from its state")
 
+// replacedHeadline begins the status of an agent whose cluster has a child, and is the message in the log when Raft stops.
+const replacedHeadline = "a recovery has replaced this cluster"
+
 // Doing returns a status text: what this agent waits for, or else what an administrator must decide. Both
 // are empty if there is nothing to report.
 func (r *Recovery) Doing() (wait, decide string) {
@@ -33,12 +36,17 @@ func (r *Recovery) Doing() (wait, decide string) {
 		return "a recovery is under way: it waits until the last lease of the lost cluster has ended", ""
 	}
 	child := r.knownChild()
-	if child == "" || r.cfg.Reached() {
+	if child == "" || r.cfg.Reached() && !r.Stopped() {
 		return "", ""
 	}
-	return "", "the voters of this host's cluster were lost, and cluster " + child + " was made from its state; " +
-		"to take this host into it, run raftlock admin follow; if the recovery was a mistake, " +
-		"first stop all agents of the new cluster: see \"If the recovery was a mistake\" in recover.md"
+	return "", replacedHeadline + ": " + r.replacedAdvice(child)
+}
+
+// replacedAdvice names both ways out.
+func (r *Recovery) replacedAdvice(child string) string {
+	return fmt.Sprintf("this host is in the old cluster %s, from which cluster %s was recovered; "+
+		"to keep the recovered cluster, run raftlock admin follow on each host of the old one; "+
+		"to keep the old cluster, stop the recovered one, and run raftlock admin disown on one host of the old one; %s", r.cfg.ClusterID(), child, rivalSteps)
 }
 
 // AwaitMayVote blocks until this agent's Raft server may start, or ctx ends. The server must wait
@@ -48,10 +56,13 @@ func (r *Recovery) AwaitMayVote(ctx context.Context) error {
 	if err := r.awaitLastLease(ctx); err != nil {
 		return err
 	}
+	defer r.withheld.Store(false)
 	for ctx.Err() == nil {
-		if r.findChild() == "" || r.hasLeader(ctx) {
+		// hasLeader comes first, because its answers also bring the news of a disown.
+		if r.findChild() == "" || r.hasLeader(ctx) && !r.Stopped() {
 			return nil
 		}
+		r.withheld.Store(true)
 		select {
 		case <-ctx.Done():
 		case <-r.changed:
@@ -110,7 +121,8 @@ func (r *Recovery) CheckVote(ctx context.Context) error {
 	if child == "" {
 		child = r.askMembers(ctx)
 	}
-	if child == "" || r.hasLeader(ctx) || ctx.Err() != nil {
+	// The answers may have brought news. Obey acts on a stop, without ending the agent.
+	if child == "" || r.hasLeader(ctx) || ctx.Err() != nil || r.Stopped() || r.successors().disowns(child) {
 		return nil
 	}
 	return fmt.Errorf("%w: cluster %s", ErrHeldBack, child)
@@ -147,11 +159,14 @@ func (r *Recovery) memberPlaces() (places []string) {
 	return places
 }
 
-// knownChild returns the saved id of the cluster recovered from this agent's own, or "".
+// knownChild returns the id of a cluster recovered from this agent's own, or "". It does not look at gossip.
 func (r *Recovery) knownChild() string {
 	rec := r.record()
 	if rec.Next != nil {
 		return rec.Next.ClusterID
+	}
+	if child := r.stoppedBy(); child != "" || r.successors().disowns(rec.Child) {
+		return child
 	}
 	return rec.Child
 }
@@ -182,7 +197,7 @@ func (r *Recovery) noteChild(child string) {
 // cut.
 func (r *Recovery) forgetChild() {
 	child := r.record().Child
-	if child == "" {
+	if child == "" || r.Stopped() {
 		return
 	}
 	if err := r.update(func(rec *record) error { rec.Child = ""; return nil }); err != nil {
@@ -196,7 +211,7 @@ func (r *Recovery) forgetChild() {
 // the administrator has disowned, and this agent's own unfinished recovery.
 func (r *Recovery) isChild(clusterID string) bool {
 	own, rec := r.cfg.ClusterID(), r.record()
-	return own != "" && membership.Descends(clusterID, own) && clusterID != rec.Begun && !slices.Contains(rec.Disowned, clusterID)
+	return own != "" && membership.Descends(clusterID, own) && clusterID != rec.Begun && !r.successors().disowns(clusterID)
 }
 
 // childrenInView returns the sorted ids of the clusters in gossip that were recovered from this
@@ -215,20 +230,31 @@ func (r *Recovery) childrenInView() (children []string) {
 // not lost, and this agent may safely vote.
 func (r *Recovery) hasLeader(ctx context.Context) bool {
 	own := r.cfg.ClusterID()
-	return slices.ContainsFunc(r.askAll(ctx, append(r.places(own), r.memberPlaces()...), survey()), func(a answer) bool {
+	return slices.ContainsFunc(r.askAll(ctx, r.ownPlaces(), survey()), func(a answer) bool {
 		return a.ClusterId == own && a.leads()
 	})
+}
+
+// ownPlaces returns the addresses of other agents of this cluster, among them all that run Raft or wait to.
+func (r *Recovery) ownPlaces() []string {
+	return append(r.places(r.cfg.ClusterID()), r.memberPlaces()...)
 }
 
 // askedMax limits how many agents are asked for a leader.
 const askedMax = 64
 
-// places returns the addresses of other agents of a cluster.
-func (r *Recovery) places(clusterID string) (places []string) {
+// places returns the addresses of other agents of a cluster. Of too many, it prefers those that may run Raft.
+func (r *Recovery) places(clusterID string) []string {
+	var members, others []string
 	for _, m := range r.cfg.Gossip.Members() {
-		if m.ClusterID == clusterID && m.Address != r.cfg.Address && len(places) < askedMax {
-			places = append(places, m.Address)
+		switch {
+		case m.ClusterID != clusterID || m.Address == r.cfg.Address:
+		case m.MayRunRaft():
+			members = append(members, m.Address)
+		default:
+			others = append(others, m.Address)
 		}
 	}
-	return places
+	places := slices.Concat(members, others)
+	return places[:min(len(places), askedMax)]
 }

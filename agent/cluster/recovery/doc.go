@@ -31,22 +31,31 @@
 // A restarted voter of the parent recognizes the child by its id (membership.ChildID), which it
 // learns from gossip or other Raft members. It then does not start Raft, because enough such
 // voters could revive the parent and cause a split brain. An administrator decides:
-// [Recovery.Follow] moves the voter to the child, and [Recovery.Disown] lets it vote in the
-// parent. If the parent has a leader, the recovery was a mistake, and its voters start normally.
+// [Recovery.Follow] moves the voter to the child, and [Recovery.Disown] keeps the parent. Gossip
+// alone stops no working cluster: if the parent has a leader, its voters start normally.
 //
-// # Rivals
+// # The parent stops
 //
-// Voters that return together, and reach no agent of the child, do revive the parent. A *rival* is
-// a cluster that goes back to the same founding as this agent's own, and has a leader too. Each leader
-// looks for one ([Recovery.WatchRivals]), and tells its agents, which report it in their status and log.
-// No agent stops because of a rival: only an administrator knows whether the recovery was a mistake.
+// Voters that return together, and reach no agent of the child, do revive the parent. Or they
+// were never lost. A *rival* is a cluster that goes back to the same founding as this agent's own,
+// and has a leader too. Each leader looks for one ([Recovery.WatchRivals]), and tells its agents,
+// which report it in their status and log.
+//
+// A child that answers with a leader becomes a *successor*, and the parent's agents stop their Raft
+// servers ([Recovery.Obey]). Without those the parent has no leader, so it grants and renews
+// nothing, and its state stays as it is. Disown makes them start again.
+//
+// The successors cannot be in the log, which a stopped cluster cannot write. Instead each agent
+// saves them, and adds them to every question and answer ([Recovery.Successors], [Recovery.Hear]).
+// Agents ask each other to find a leader, to confirm one and to check votes, so a later voter knows
+// them before it is added, and a voter that was away learns them from the first that it meets.
 //
 // # What it does not promise
 //
 // The agent can only count the voters that it reaches. If the others are alive behind a
-// cut network, there are two clusters afterwards, and both can grant one lock. Their
+// cut network, there are two clusters afterwards, and both can grant one lock until they meet. Their
 // tokens differ, but resources that check tokens refuse the older cluster's holders.
 //
-// Goroutines: Watch and WatchRivals run on their callers' goroutines. Questions to other agents have
+// Goroutines: Watch, WatchRivals and Obey run on their callers' goroutines. Questions to other agents have
 // goroutines of their own, and each call waits for those that it started.
 package recovery

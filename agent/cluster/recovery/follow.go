@@ -70,7 +70,7 @@ func (r *Recovery) follow(parent, child string, givenUp, byAdmin bool) error {
 		case rec.Next != nil:
 			return refuse("the agent is already switching to cluster %s", rec.Next.ClusterID)
 		case slices.Contains(rec.Disowned, child) && !byAdmin:
-			return refuse("an administrator has disowned the new cluster on that host")
+			return refuse("an administrator has disowned the new cluster")
 		}
 		server, err := membership.NewID(r.cfg.Rand)
 		if err != nil {
@@ -89,23 +89,3 @@ func (r *Recovery) follow(parent, child string, givenUp, byAdmin bool) error {
 
 // idBytesMax limits the id of a cluster, as gossip does.
 const idBytesMax = 64
-
-// Disown makes this agent ignore the recovered cluster and vote in its own cluster again. It
-// returns the recovered cluster's id. A Refusal means that nothing was changed.
-func (r *Recovery) Disown() (child string, err error) {
-	if rec := r.record(); rec.Child == "" && len(rec.Disowned) > 0 {
-		return rec.Disowned[len(rec.Disowned)-1], nil // already disowned
-	}
-	err = r.update(func(rec *record) error {
-		if rec.Child == "" {
-			return refuse("nothing to disown: this host knows of no cluster that was recovered from its own")
-		}
-		child = rec.Child
-		rec.Child, rec.Disowned = "", append(slices.Clone(rec.Disowned), child)
-		return nil
-	})
-	if err == nil {
-		r.cfg.Log.Warn("ignoring the recovered cluster: this agent votes in its own cluster again", key.Cluster, child)
-	}
-	return child, err
-}

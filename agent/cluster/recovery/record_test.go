@@ -229,6 +229,8 @@ func (alone) Ask(context.Context, string, *linkpb.Question) (*linkpb.Answer, err
 	return nil, errors.New("nobody is there")
 }
 func (alone) Node() *consensus.Node       { return nil }
+func (alone) Start(string) error          { return nil }
+func (alone) Outrank()                    {}
 func (alone) Stop() error                 { return nil }
 func (alone) Servers() []consensus.Server { return nil }
 func (alone) Term() *linkpb.TermAnswer    { return &linkpb.TermAnswer{} }

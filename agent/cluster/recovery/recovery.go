@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/internal/throttle"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -71,6 +72,10 @@ type Raft interface {
 	Term() *linkpb.TermAnswer
 	// Stop ends the server, if it runs.
 	Stop() error
+	// Start starts the server again.
+	Start(clusterID string) error
+	// Outrank makes the server propose the command of Outranking, if it leads.
+	Outrank()
 }
 
 // Recovery runs one agent's side of a recovery. See the package comment.
@@ -80,14 +85,22 @@ type Recovery struct {
 	// save can be slow (see package membership). Lock order: writing before mu.
 	writing chan struct{}
 	changed chan struct{} // signals that the record has changed
+	learned chan struct{} // wakes Obey
 	waits   atomic.Bool   // Recover is waiting for the old leases to expire
 	begins  atomic.Bool   // this agent is creating a new cluster; reported in surveys
+	// withheld is true while this agent would run Raft, were it not for a child.
+	withheld atomic.Bool
+	// childLeads is true if a child had a leader when WatchRivals last looked.
+	childLeads atomic.Bool
+	warnings   throttle.Lines
 
 	// Each of these is a cluster id, or "". See RivalFound and HearRival.
 	rivalFound, rivalHeard atomic.Value
 
 	mu  sync.Mutex // guards the rest; never held during a save
 	rec record
+	// known has the successors of rec, and those that Obey has yet to save.
+	known successors
 	// reached is when this agent last reached a leader, or when Watch was called. led is true if it
 	// has reached one since its start.
 	reached time.Duration
@@ -100,7 +113,10 @@ func New(cfg Config) (*Recovery, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Recovery{cfg: cfg, writing: make(chan struct{}, 1), changed: make(chan struct{}, 1), rec: rec}, nil
+	return &Recovery{
+		cfg: cfg, writing: make(chan struct{}, 1), changed: make(chan struct{}, 1), learned: make(chan struct{}, 1),
+		warnings: throttle.Lines{Interval: time.Minute}, rec: rec, known: rec.successors(),
+	}, nil
 }
 
 // update changes the record and saves it. If change returns an error, nothing is saved, and

@@ -22,7 +22,8 @@ const (
 	rivalSteps    = "see docs/recover.md#if-the-old-cluster-returns"
 )
 
-// WatchRivals looks for a rival while this agent leads, and logs the rival that this agent has heard of. It returns nil
+// WatchRivals looks for a rival while this agent leads, and logs the rival that this agent has heard of. A Raft member that
+// waits because of a child looks too, so that it knows that cluster's tokens and leases. WatchRivals returns nil
 // when ctx ends. It is no part of Watch, because its questions can be slow, and leaderless relies on that loop's pace.
 func (r *Recovery) WatchRivals(ctx context.Context) error {
 	var logged time.Time
@@ -34,14 +35,20 @@ func (r *Recovery) WatchRivals(ctx context.Context) error {
 			return nil
 		case <-chore.After(rivalInterval):
 		}
-		found := ""
+		heard, _ := r.rivalHeard.Load().(string)
+		if r.leaderless() >= rivalInterval {
+			heard = ""
+		}
+		// If this agent is elected, it repeats what the last leader has said, until it has looked itself.
+		found, looked := heard, ""
 		if r.cfg.Raft.Term().GetLeading() {
-			found = r.findRival(ctx, relatives())
-		} else if r.leaderless() < rivalInterval {
-			// If this agent is elected, it repeats what the last leader has said, until it has looked itself.
-			found, _ = r.rivalHeard.Load().(string)
+			looked = r.findRival(ctx, relatives())
+			found = looked
+		} else if r.withheld.Load() || r.cfg.Raft.Node() != nil && r.isChild(heard) { // a leader of the previous release only reports a child
+			looked = r.findRival(ctx, relatives())
 		}
 		r.rivalFound.Store(found)
+		r.childLeads.Store(r.isChild(looked))
 
 		switch advice := r.rivalAdvice(); {
 		case advice != "" && time.Since(logged) >= rivalLogInterval:
@@ -74,15 +81,18 @@ func (r *Recovery) RivalProblem() string {
 // rivalAdvice says on which side this agent is, and which cluster to stop. It returns "" if there is no rival.
 func (r *Recovery) rivalAdvice() string {
 	rival, _ := r.rivalHeard.Load().(string)
-	if rival == "" || !r.cfg.Reached() {
+	if rival == "" || !r.cfg.Reached() || r.Stopped() { // Doing explains a stop
 		return ""
 	}
-	const stopOld = "unless the recovery was a mistake, stop all agents of the old cluster: " + rivalSteps
 	switch own := r.cfg.ClusterID(); {
+	case r.successors().disowns(rival):
+		return fmt.Sprintf("this host is in the cluster %s, which an administrator has kept, and the disowned cluster %s has a leader again; "+
+			"stop all agents of the disowned cluster: %s", own, rival, rivalSteps)
 	case membership.Descends(rival, own):
-		return fmt.Sprintf("this host is in the old cluster %s, and the recovered cluster %s has a leader too; %s", own, rival, stopOld)
+		return fmt.Sprintf("this host is in the old cluster %s, and the recovered cluster %s has a leader too; %s", own, rival, rivalSteps)
 	case membership.Descends(own, rival):
-		return fmt.Sprintf("this host is in the recovered cluster %s, and the old cluster %s has a leader too; %s", own, rival, stopOld)
+		return fmt.Sprintf("this host is in the recovered cluster %s, and the old cluster %s has a leader too; "+
+			"if that does not stop within seconds, its status says why: %s", own, rival, rivalSteps)
 	default:
 		return fmt.Sprintf("this host is in the recovered cluster %s, and cluster %s, from another recovery, has a leader too; "+
 			"choose one of them, and stop all agents of the other: %s", own, rival, rivalSteps)

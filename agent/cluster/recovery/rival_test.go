@@ -63,7 +63,12 @@ func TestRivalsAndTheirSides(t *testing.T) {
 			n.members = append(n.members, voterIn(id, "voter of "+id))
 		}
 		r.cfg.Gossip, r.cfg.Network, r.cfg.ClusterID = n, n, func() string { return c.own }
-		r.HearRival(r.findRival(t.Context(), r.relatives()))
+		rival := r.findRival(t.Context(), r.relatives())
+		if old := strings.Contains(c.want, "this host is in the old cluster"); r.Stopped() != old {
+			t.Errorf("beside %q, cluster %s stops: %t, want %t", c.others, c.own, r.Stopped(), old)
+		}
+		r.known = nil // like an agent that only hears of the rival, from a leader of the previous release
+		r.HearRival(rival)
 		if got := r.RivalProblem(); got != "" {
 			t.Errorf("without a leader, an agent of %s says %q, want nothing", c.own, got)
 		}

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -21,6 +22,7 @@ type leading struct {
 	stopManager context.CancelFunc
 	server      *Server
 	turn        chan struct{} // capacity 1; held during a transfer
+	outranks    atomic.Bool   // the command of outrank is under way
 
 	mu       sync.Mutex              // guards the rest; taken after the manager's mutex, and before the Leader's
 	heard    map[string]leader.Agent // by server id; see agentOf
@@ -39,6 +41,7 @@ func (s *Server) lead(l *consensus.Leadership, state *fsm.State) consensus.Leade
 		Leader: started, leadership: l, stopManager: cancel, server: s, turn: make(chan struct{}, 1),
 		heard: make(map[string]leader.Agent),
 	}
+	work.outrank(state) // before any link is served, so that no grant comes first
 	s.history.Elected()
 	work.manager = roles.NewManager(roles.ManagerConfig{
 		Self: s.cfg.Consensus.ServerID, Leadership: l, Leader: started, ReplaceAfter: s.cfg.ReplaceAfter, Clock: s.cfg.Clock,

@@ -18,13 +18,15 @@ import (
 	"github.com/raftlock/raftlock/agent/local/watch"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/consensus/hraft"
+	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // ErrRunning is returned by Start if the server is already running, or its last Stop timed out.
 var ErrRunning = errors.New("the Raft server still runs")
 
-// Config is what New needs. All fields are required, except Tracer, Audit, HoldsExpired and Rival.
+// Config is what New needs. All fields are required, except Tracer, Audit, HoldsExpired, Rival and Outranking.
 type Config struct {
 	// Name is this agent's name.
 	Name string
@@ -38,6 +40,8 @@ type Config struct {
 	HoldsExpired func(holds int)
 	// Rival is as in leader.Config.
 	Rival func() string
+	// Outranking is recovery.Recovery.Outranking.
+	Outranking func(*fsm.State) (c *command.Command, done func())
 	// Tenants is as in guard.Config.
 	Tenants func() []*tenants.Tenant
 

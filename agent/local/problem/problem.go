@@ -77,6 +77,7 @@ func (l List) AddTo(s *api.StatusResponse) {
 	v := health.Of(s)
 	doing, warnings, _ := l.Report(v.Grants() && v.Ready())
 	s.Doing, s.Warnings = cmp.Or(doing, s.Doing), slices.Concat(s.Warnings, warnings) // callers share the old slice
+	s.Replaced = l[Recovery] != ""
 }
 
 // Board keeps the problems that are found in the background, such as those of files. It is safe for concurrent use.

@@ -47,10 +47,12 @@ func TestRecover(t *testing.T) {
 			"raftlock: n2 has a newer copy of the state; run it there\n", "", "recover"},
 		{"the cluster works", []string{"recover", "--yes"}, &raftlockv1.RecoverResponse{Refusal: "this cluster works"}, 75, "", "raftlock: this cluster works\n", "", "recover"},
 		{"the hosts may still run", []string{"recover"}, whatIsLeft(""), 64, "make sure that these hosts are off", "", "", "recover"},
+		{"a drill", []string{"recover"}, whatIsLeft(""), 64, "even if it is healthy. For a drill, first give this host a key of its own.", "", "", "recover"},
 		{"a typing error", []string{"recover", "n1"}, nil, 64, "", "unknown command", "", "recover"},
 		{"follow", []string{"follow"}, whatIsLeft(""), 0, "this host's agent is back", "", "", ""},
 		{"follow what is none", []string{"follow", "other"}, nil, 75, "", "raftlock: cluster other was not made from this host's cluster\n", "", ""},
-		{"disown", []string{"disown"}, nil, 0, "this host votes in its old cluster again, and ignores cluster lost-1-5a5a5a5a\n", "", "", ""},
+		{"disown", []string{"disown"}, nil, 0, "the old cluster ignores cluster lost-1-5a5a5a5a, and goes on", "waiting 31s for the last lease", "disown now=false", ""},
+		{"disown at once", []string{"disown", "--now"}, nil, 0, "the old cluster ignores cluster lost-1-5a5a5a5a", "", "disown now=true", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a.Lost(c.left)

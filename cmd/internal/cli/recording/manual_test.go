@@ -15,7 +15,7 @@ var searchTerms = problem.List{
 	problem.Duplicate:     "another agent runs on a copy of this data directory",
 	problem.Rival:         "more than one cluster grants locks",
 	problem.RecoveryWait:  "waits until the last lease",
-	problem.Recovery:      "the voters of this host's cluster were lost",
+	problem.Recovery:      "a recovery has replaced this cluster",
 	problem.RaftServer:    "its Raft server cannot start",
 	problem.AddressLost:   "no longer has the address",
 	problem.Certificate:   "expired at",

@@ -107,17 +107,20 @@ var agentSituations = []situation{
 		w.isolate(w.Voters[1])
 		return w.Voters[1]
 	}, [][]fault{{certificateExpired, restartFails}}},
+	{"old-cluster-has-stopped", func(w *world) *sim.Member {
+		w.recoverByMistake(w.Voters[2])()
+		return w.Voters[1]
+	}, nil},
 	{"rival-of-the-old-cluster", func(w *world) *sim.Member {
-		w.recoverByMistake(w.Voters[2])
+		w.disownWhileCutOff(w.Voters[2])
 		return w.Voters[1]
 	}, nil},
 	{"rival-of-the-recovered-cluster", func(w *world) *sim.Member {
-		w.recoverByMistake(w.Voters[2])
+		w.disownWhileCutOff(w.Voters[2])
 		return w.Voters[2]
 	}, nil},
 	{"two-clusters", func(w *world) *sim.Member {
-		w.recoverByMistake(w.Voters[2])
-		w.W.Net.Isolate(w.Voters[2].Host) // gossip still shows it, but it answers no question
+		w.recoverByMistake(w.Voters[2]) // gossip shows it, but it answers no question
 		return w.Voters[1]
 	}, nil},
 	{"two-clusters-and-recovery", func(w *world) *sim.Member {

@@ -169,13 +169,20 @@ func (w *world) take(m *sim.Member, lock string) {
 	must(w.t, err)
 }
 
-// recoverByMistake makes a second cluster of a voter that is only cut off.
-func (w *world) recoverByMistake(m *sim.Member) {
-	heal := w.W.Net.Isolate(m.Host)
+// recoverByMistake cuts a voter off, and makes a new cluster from its state. heal ends the cut.
+func (w *world) recoverByMistake(m *sim.Member) (heal func()) {
+	heal = w.W.Net.Isolate(m.Host)
 	time.Sleep(settle)
 	w.recoverAt(m)
-	heal()
 	time.Sleep(settle)
+	return heal
+}
+
+// disownWhileCutOff leaves two clusters that see each other, and that both have a leader.
+func (w *world) disownWhileCutOff(m *sim.Member) {
+	defer w.recoverByMistake(m)()
+	_, err := w.Voters[0].Agent().Recovery().Disown(context.Background(), true)
+	must(w.t, err)
 }
 
 // clone starts the host of another member with a copy of the original's disk.

@@ -1,0 +1,93 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/telemetry/key"
+)
+
+// noteAnswer stops this agent's cluster if the answer shows that a child has a leader.
+func (r *Recovery) noteAnswer(a *linkpb.Answer) {
+	if (answer{Answer: a}).leads() && r.isChild(a.ClusterId) {
+		r.learn(successorOf(a, stageLeads))
+	}
+}
+
+// stoppedBy returns the id of a child that has had a leader and is not disowned, or "".
+func (r *Recovery) stoppedBy() string {
+	for _, s := range r.successors() {
+		if s.Stage == stageLeads {
+			return s.ID
+		}
+	}
+	return ""
+}
+
+// Stopped reports whether this agent's Raft server must not run, because a child has had a leader.
+func (r *Recovery) Stopped() bool { return r.stoppedBy() != "" }
+
+// Obey acts on what this agent learns of successors: it stops the Raft server, saves the news, and starts the server
+// again after a disown. The agent itself keeps running, so that its status says what to do. Obey returns an error if
+// the agent must stop, and nil when ctx ends.
+func (r *Recovery) Obey(ctx context.Context) error {
+	suspended := false // the server ran until Obey stopped it
+	for {
+		if child := r.stoppedBy(); child != "" && r.cfg.Raft.Node() != nil {
+			r.cfg.Log.Error(replacedHeadline, key.Cluster, child, "advice", r.replacedAdvice(child))
+			suspended = true
+			r.withheld.Store(true)
+			if err := r.cfg.Raft.Stop(); err != nil {
+				return fmt.Errorf("stop the old cluster's Raft server: %w", err)
+			}
+		}
+		saved := r.saveSuccessors()
+		if suspended && !r.Stopped() {
+			suspended = false
+			r.withheld.Store(false)
+			if err := r.resume(); err != nil {
+				return err
+			}
+		}
+		r.cfg.Raft.Outrank()
+
+		var again <-chan time.Time
+		if !saved || r.Stopped() || len(r.successors().at(stageDisowned)) > 0 {
+			again = time.After(watchInterval)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-r.learned:
+		case <-again:
+		}
+	}
+}
+
+// saveSuccessors reports whether all that this agent knows is on its disk.
+func (r *Recovery) saveSuccessors() bool {
+	rec, known := r.record(), r.successors()
+	if slices.Equal(rec.successors(), known) {
+		return true
+	}
+	err := r.update(func(rec *record) error { rec.keep(known); return nil })
+	if err != nil && r.warnings.Allow("successors") {
+		r.cfg.Log.Warn("cannot save the id of the recovered cluster", key.Error, err)
+	}
+	return err == nil
+}
+
+// resume starts the Raft server that Obey has stopped, unless a leader has had it started already.
+func (r *Recovery) resume() error {
+	r.cfg.Log.Info("the recovered cluster is disowned: this agent runs Raft in its own cluster again")
+	err := r.cfg.Raft.Start(r.cfg.ClusterID())
+	if err != nil && r.cfg.Raft.Node() == nil && !errors.Is(err, consensus.ErrOutgrown) { // then it is the leader that decides
+		return fmt.Errorf("start the Raft server again: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,149 @@
+package recovery
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// The stages of a successor, in their order. linkpb.Successor describes them.
+const (
+	stageLeads     = linkpb.Successor_STAGE_LEADS
+	stageDisowned  = linkpb.Successor_STAGE_DISOWNED
+	stageOutranked = linkpb.Successor_STAGE_OUTRANKED
+)
+
+// A successor is a child that was found to have a leader, or was disowned. Each field only rises, so agents
+// agree on it without a leader, in whatever order they hear from each other.
+type successor struct {
+	ID    string                 `json:"id"`
+	Stage linkpb.Successor_Stage `json:"stage"`
+	// These are the highest values that its agents have answered. LastNumber is 0 if none with a replica has.
+	LastNumber  uint64        `json:"last_number,omitempty"`
+	LeadSeconds uint64        `json:"lead_seconds,omitempty"`
+	LongestTTL  time.Duration `json:"longest_ttl,omitempty"`
+}
+
+// successorOf returns what an agent's answer to a survey shows of its cluster.
+func successorOf(a *linkpb.Answer, stage linkpb.Successor_Stage) successor {
+	found := a.GetRecovery()
+	s := successor{ID: a.ClusterId, Stage: stage, LongestTTL: time.Duration(found.GetLongestTtlNanos())}
+	if n := found.GetLastNumber(); n > 0 {
+		s.LastNumber = n | (command.TokenJump - 1) // rounded up, or each grant there would cost a save here
+	}
+	return s
+}
+
+// successors is sorted by id, and never modified.
+type successors []successor
+
+// with returns the list with s merged in.
+func (list successors) with(s successor) successors {
+	i, known := slices.BinarySearchFunc(list, s.ID, func(s successor, id string) int { return strings.Compare(s.ID, id) })
+	if !known {
+		return slices.Insert(slices.Clone(list), i, s)
+	}
+	was := list[i]
+	s = successor{s.ID, max(s.Stage, was.Stage), max(s.LastNumber, was.LastNumber), max(s.LeadSeconds, was.LeadSeconds), max(s.LongestTTL, was.LongestTTL)}
+	if s != was {
+		list = slices.Clone(list)
+		list[i] = s
+	}
+	return list
+}
+
+// at returns those at this stage.
+func (list successors) at(stage linkpb.Successor_Stage) successors {
+	return slices.DeleteFunc(slices.Clone(list), func(s successor) bool { return s.Stage != stage })
+}
+
+// disowns reports whether an administrator has disowned this cluster.
+func (list successors) disowns(clusterID string) bool {
+	return slices.ContainsFunc(list, func(s successor) bool { return s.ID == clusterID && s.Stage >= stageDisowned })
+}
+
+// successors returns what this agent knows, which may not be saved yet.
+func (r *Recovery) successors() successors {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.known
+}
+
+// learn adds to what this agent knows, and wakes Obey if that has something to do. It never blocks.
+func (r *Recovery) learn(news ...successor) {
+	r.mu.Lock()
+	was := r.known
+	for _, s := range news {
+		r.known = r.known.with(s)
+	}
+	changed := !slices.Equal(was, r.known)
+	r.mu.Unlock()
+	if changed || r.Stopped() && r.cfg.Raft.Node() != nil {
+		select {
+		case r.learned <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// Successors returns what this agent adds to each question and answer. It is nil for most clusters.
+func (r *Recovery) Successors() *linkpb.Successors {
+	known := r.successors()
+	if len(known) == 0 {
+		return nil
+	}
+	out := &linkpb.Successors{Parent: r.cfg.ClusterID()}
+	for _, s := range known {
+		out.Successors = append(out.Successors, &linkpb.Successor{
+			ClusterId: s.ID, Stage: s.Stage, LastNumber: s.LastNumber, TokenLeadSeconds: s.LeadSeconds, LongestTtlNanos: uint64(s.LongestTTL),
+		})
+	}
+	return out
+}
+
+// Hear takes in what another agent has added to a question or an answer. It never blocks.
+func (r *Recovery) Hear(told *linkpb.Successors) {
+	if told == nil || told.Parent != r.cfg.ClusterID() {
+		return
+	}
+	var news []successor
+	for _, s := range told.Successors {
+		if membership.Descends(s.ClusterId, told.Parent) && len(s.ClusterId) <= idBytesMax {
+			news = append(news, successor{s.ClusterId, s.Stage, s.LastNumber, s.TokenLeadSeconds, time.Duration(s.LongestTtlNanos)})
+		}
+	}
+	r.learn(news...)
+}
+
+// keep adds successors to the record. It also sets the two fields by which the previous release goes.
+func (rec *record) keep(known successors) {
+	for _, s := range known {
+		rec.Successors = rec.Successors.with(s)
+	}
+	if rec.Successors.disowns(rec.Child) {
+		rec.Child = ""
+	}
+	for _, s := range rec.Successors {
+		switch {
+		case s.Stage == stageLeads:
+			rec.Child = s.ID
+		case s.Stage >= stageDisowned && !slices.Contains(rec.Disowned, s.ID):
+			rec.Disowned = append(slices.Clone(rec.Disowned), s.ID)
+		}
+	}
+}
+
+// successors returns those of the record. The previous release saves only the ids of the disowned ones.
+func (rec *record) successors() successors {
+	known := rec.Successors
+	for _, id := range rec.Disowned {
+		if !known.disowns(id) {
+			known = known.with(successor{ID: id, Stage: stageOutranked})
+		}
+	}
+	return known
+}

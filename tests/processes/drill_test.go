@@ -1,0 +1,136 @@
+package processes
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlock/raftlock/tests/needs"
+)
+
+// apartFromProduction returns an agent's arguments with a key of its own, and without join targets.
+func (a *agent) apartFromProduction() (args []string) {
+	t := a.c.t
+	keyFile := filepath.Join(a.dir, "drill.key")
+	must(t, os.WriteFile(keyFile, []byte(newKeyLine(t)), 0o600))
+	for i := 0; i < len(a.args); i++ {
+		if a.args[i] == "--join" || a.args[i] == "--key-file" {
+			i++
+		} else {
+			args = append(args, a.args[i])
+		}
+	}
+	return append(args, "--key-file", keyFile)
+}
+
+// saysAll waits until the status of each agent has this text, or none if it is empty.
+func saysAll(t *testing.T, agents []*agent, text string) {
+	t.Helper()
+	for _, a := range agents {
+		until(t, 2*formTime, fmt.Sprintf("%s says %q", a.name, text), func() error {
+			st, err := a.status()
+			if err == nil && (!strings.Contains(st.Doing, text) || text == "" && len(st.Conditions) > 0) {
+				err = errors.New(fmt.Sprint(st.Conditions, " ", st.Doing))
+			}
+			return err
+		})
+	}
+}
+
+// An administrator rehearses a recovery on a copy of a voter, first with a key of its own, and then with production's.
+func TestDrillOnAClonedVoter(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	c, clone := threeVoters(t)
+	production, original := slices.Clone(c.agents[:3]), c.roles().voters[0]
+	original.leave()
+	must(t, os.CopyFS(clone.data(), os.DirFS(original.data())))
+	original.start()
+	c.whole(formTime, 3)
+	locks := 0
+	grants := func(a *agent) uint64 {
+		t.Helper()
+		locks++
+		lock := fmt.Sprint("lock", locks)
+		token := a.plainly(lock, "me")
+		a.types(t, "release", lock, "--token", fmt.Sprint(token), "--owner", "me").exits(0)
+		return token
+	}
+
+	// With its own key, nothing happens to production.
+	withProductionsKey := clone.args
+	clone.args = clone.apartFromProduction()
+	clone.start()
+	until(t, formTime, "the clone has no quorum", func() error {
+		st, err := clone.status()
+		if err == nil && (st.ClusterID == "" || st.Reach != "NO_QUORUM") {
+			err = errors.New(st.Reach)
+		}
+		return err
+	})
+	if out := clone.administers(0, []*agent{clone}, "recover", "--yes", "--now"); !strings.Contains(out, "even if it is healthy") {
+		t.Errorf("recover does not say that it can stop a healthy cluster:\n%s", out)
+	}
+	drilled := grants(clone)
+	pass(5 * time.Second)
+	saysAll(t, production, "")
+	grants(original)
+
+	// With production's key, gossip alone stops nothing. The clone waits before it starts Raft, as after a restore.
+	clone.leave()
+	wait := filepath.Join(clone.data(), "recovery")
+	must(t, os.WriteFile(wait, fmt.Appendf(nil, `{"version":1,"wait":%d}`, time.Hour), 0o600))
+	clone.args = withProductionsKey
+	clone.start()
+	saysAll(t, production, "more than one cluster in its gossip pool")
+	pass(10 * time.Second)
+	grants(original)
+
+	// Its leader's answer stops production, whose agents keep running.
+	clone.leave()
+	must(t, os.Remove(wait))
+	clone.start()
+	saysAll(t, production, "a recovery has replaced this cluster")
+	status := original.types(t, "status").exits(1)
+	if !strings.Contains(status, "raftlock admin follow") || !strings.Contains(status, "raftlock admin disown") || strings.Contains(status, "repair:") {
+		t.Errorf("the status does not name the two ways, and only those:\n%s", status)
+	}
+	original.types(t, "status", "--want", "alive").exits(0)
+	original.types(t, "acquire", "refused", "--owner", "me", "--timeout", "2s").exits(75)
+	if out := original.administers(75, nil, "disown"); !strings.Contains(out, "has a leader") {
+		t.Errorf("disown is refused for another reason: %s", out)
+	}
+	clone.proc.kill()
+	production[0].leave()
+	production[0].start()
+	saysAll(t, production, "a recovery has replaced this cluster")
+
+	// One command brings it back.
+	t.Log(original.administers(0, nil, "disown"))
+	c.whole(formTime, 3)
+	if token := grants(original); token <= drilled {
+		t.Errorf("the token is %d, want one above the drill's %d", token, drilled)
+	}
+	saysAll(t, production, "")
+
+	// Two new disks later, the drill's leader does not stop it again.
+	for _, a := range production {
+		if a != original {
+			a.proc.kill()
+			must(t, os.RemoveAll(a.data()))
+			a.start()
+			saysAll(t, production, "")
+		}
+	}
+	original.proc.kill()
+	others := slices.DeleteFunc(production, func(a *agent) bool { return a == original })
+	clone.start()
+	saysAll(t, others, "stop all agents of the disowned cluster")
+	pass(5 * time.Second)
+	grants(others[0])
+}
