@@ -5,7 +5,6 @@ package cli
 import (
 	"strings"
 
-	"github.com/raftlock/raftlock/fsm/command"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -27,7 +26,7 @@ func upgradeLines(s raftlock.Status) (lines []string) {
 
 // lacksSafeDefaults reports whether the cluster is known to have a version below 5.
 func lacksSafeDefaults(s raftlock.Status) bool {
-	return s.ClusterVersion != 0 && s.ClusterVersion < command.VersionSafeDefaults
+	return s.ClusterVersion != 0 && s.ClusterVersion < 5
 }
 
 // upgradeState says what it means that versions differ. Only voters and standbys take part in an
