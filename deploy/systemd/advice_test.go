@@ -42,4 +42,17 @@ func TestStartupAdviceWorks(t *testing.T) {
 	h.must("systemctl", "daemon-reload")
 	h.must(shell(advice(`has not passed this socket.* sudo (systemctl .*)`))...)
 	h.await(`before`, "raftlock", "get", "kept")
+
+	// The check runs as the service's user, as during a package's upgrade.
+	check := shell("setpriv --reuid raftlock --regid raftlock --clear-groups raftlock-sidecar config check")
+	h.must(shell(`echo 'socket-group: root' >>/etc/raftlock/sidecar.yaml`)...)
+	if out, err := h.run(check...); err == nil {
+		t.Errorf("config check accepts a group that systemd overrides: %s", out)
+	}
+	advice(`systemd has created .* set (SocketGroup=) in raftlock.socket`)
+	h.write("/run/units/raftlock.socket.d/group.conf", "[Socket]\nSocketGroup=root\n")
+	h.must("systemctl", "daemon-reload")
+	h.must("systemctl", "restart", "raftlock.socket", "raftlock.service")
+	h.must(check...)
+	h.await(`before`, "raftlock", "get", "kept")
 }
