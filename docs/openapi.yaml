@@ -4,7 +4,7 @@ info:
   version: "1"
   description: |
     Locks as JSON over HTTP/1.1, on the agent's Unix socket and at its `--http` address.
-    Callers with the same owner share its locks, and nothing renews a lock for you.
+    Nothing renews a lock for you.
     [The manual](json.md) has examples.
     Bodies are UTF-8 or UTF-16, with an optional byte-order mark. The agent also accepts spellings whose meaning is clear, such as `"requestId"`, `"version":"7"` and `"ttl":"5 minutes"`.
     Later versions may add fields to answers, and values to their enums.
@@ -21,8 +21,8 @@ paths:
       operationId: acquire
       summary: Take a lock
       description: |
-        If this owner holds the lock, it is renewed, and keeps its `version`, `metadata` and `priority`.
-        A different `shared`, `permits` or `hold_at_least` is then `INVALID`. Safe to retry.
+        An owner has one acquire of a lock at a time. A second one waits, or is refused.
+        A retry with the same `request_id` gets the same hold. A different `shared`, `permits` or `hold_at_least` is then `INVALID`.
       requestBody:
         required: true
         content:
@@ -32,7 +32,7 @@ paths:
         "200": {$ref: "#/components/responses/Written"}
         "409":
           $ref: "#/components/responses/Refused"
-          description: "`HELD`: another owner still holds the lock after `wait`."
+          description: "`HELD`: the lock is still held after `wait`, or this owner has another acquire of it."
         default: {$ref: "#/components/responses/Refused"}
 
   /locks/renew:
@@ -49,20 +49,20 @@ paths:
         "200": {$ref: "#/components/responses/Written"}
         "403":
           $ref: "#/components/responses/Refused"
-          description: "`NOT_OWNER`: another owner holds the lock."
+          description: "`NOT_OWNER`: another owner or a session holds the lock."
         "409":
           $ref: "#/components/responses/Refused"
           description: "`NOT_HELD`: nobody holds the lock."
         "412":
           $ref: "#/components/responses/Refused"
-          description: "`STALE_TOKEN`: this owner has acquired the lock again since `version`."
+          description: "`STALE_TOKEN`: the lock has been acquired again since `version`."
         default: {$ref: "#/components/responses/Refused"}
 
   /locks/release:
     post:
       operationId: release
       summary: Release a lock
-      description: A late or repeated release can end the owner's next hold, even with `version`. It is safe to retry if each acquisition has a new `owner`.
+      description: Safe to retry with `version`, unless the lock is shared. Otherwise a repeated release can end the owner's next hold.
       requestBody:
         required: true
         content:
@@ -315,15 +315,15 @@ components:
 
     AcquireRequest:
       type: object
-      required: [key, owner, ttl]
+      required: [key, ttl]
       additionalProperties: false
       properties:
         key: &key
           $ref: "#/components/schemas/Name"
           description: The lock's name.
-        owner: &owner
+        owner:
           $ref: "#/components/schemas/Name"
-          description: A unique name for the caller.
+          description: A name for the caller. Without it, the agent makes a unique one, from `request_id` if there is one.
         ttl: &ttl
           $ref: "#/components/schemas/Duration"
           description: The lifetime without a renewal, 200 ms to 24 h, and at least 1 s with `wait`. A held lock's TTL can only rise.
@@ -341,8 +341,8 @@ components:
         request_id:
           $ref: "#/components/schemas/Name"
           description: |
-            Keeps a retry's place in the queue while the first request is open, or for about 10 s after its agent
-            died or was cut off. The retry may go to any agent. Hanging up loses the place.
+            Identifies the acquire, so each one needs a new id. A retry gets the same hold, through any agent. It keeps its place
+            in the queue while the first request is open, or for about 10 s after its agent died or was cut off. Hanging up loses the place.
         shared:
           description: Take a [shared lock](kinds.md#shared-locks).
           type: boolean
@@ -355,21 +355,23 @@ components:
           $ref: "#/components/schemas/Duration"
           description: The [minimum time](kinds.md#minimum-time) for which the lock stays taken.
       examples:
-        - {key: jobs/nightly, owner: run-7f3a, ttl: 30s}
+        - {key: jobs/nightly, ttl: 30s}
     RenewRequest:
       type: object
-      required: [key, owner]
+      required: [key]
       additionalProperties: false
       properties:
         key: *key
-        owner: *owner
+        owner: &owner
+          $ref: "#/components/schemas/Name"
+          description: Needed for a shared lock, and without `version`.
         ttl: *ttl
         version: {$ref: "#/components/schemas/Token"}
       examples:
-        - {key: jobs/nightly, owner: run-7f3a, ttl: 1m}
+        - {key: jobs/nightly, version: 7, ttl: 1m}
     ReleaseRequest:
       type: object
-      required: [key, owner]
+      required: [key]
       additionalProperties: false
       properties:
         key: *key
@@ -379,7 +381,7 @@ components:
           description: Must be valid, but has no effect.
         version: {$ref: "#/components/schemas/Token"}
       examples:
-        - {key: jobs/nightly, owner: run-7f3a}
+        - {key: jobs/nightly, version: 7}
 
     WriteAnswer:
       type: object

@@ -247,6 +247,8 @@ func (c *checker) plain(sess *session) {
 	c.okUnless(sess.id != PlainID(sess.plain.owner, sess.plain.lock), "plain session %x: the id is not the hash of its owner and lock", sess.id)
 	c.okUnless(sess.attachment|sess.incarnation|sess.ackMark != 0 || sess.agent != "" || len(sess.processes) > 0 || sess.leaseOnExit ||
 		sess.secretHash != [command.SecretHashBytes]byte{}, "plain session %x has fields that only a client session may have", sess.id)
+	c.okUnless(sess.plain.acquire != acquireID{} && (c.s.version < command.VersionSafeDefaults || sess.waitsAndHolds() != 1),
+		"I1: plain session %x has an acquire id at cluster version %d, with %d waits and holds", sess.id, c.s.version, sess.waitsAndHolds())
 	one := sess.holds == 1 && sess.waits == 0
 	some := sess.holds == 0 && sess.waits > 0 && sess.waits <= command.PlainRequestsMax
 	c.okUnless(!one && !some, "plain session %x has %d holds and %d waits, want either one hold or a limited number of waits", sess.id, sess.holds, sess.waits)

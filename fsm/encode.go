@@ -67,7 +67,11 @@ func appendSession(b []byte, sess *session) []byte {
 	b = appendBool(b, sess.plain != nil)
 	if sess.plain != nil {
 		b = appendString(appendString(b, sess.plain.owner), sess.plain.lock)
-		b = appendTick(appendUvarints(b, sess.plain.lastSeq), sess.renewedAt)
+		b = appendUvarints(b, sess.plain.lastSeq)
+		if sess.plain.acquire != (acquireID{}) {
+			return append(appendUvarints(b, sess.renewedAt), sess.plain.acquire[:]...) // see formatSafeDefaults
+		}
+		b = appendTick(b, sess.renewedAt)
 	}
 	return b
 }
@@ -225,6 +229,9 @@ func (d *decoder) session() *session {
 	if d.bool() {
 		sess.plain = &plain{owner: d.string(), lock: d.string(), lastSeq: d.uvarint()}
 		sess.renewedAt = d.optional()
+		if len(d.b) > 0 {
+			sess.plain.acquire = d.array16()
+		}
 	}
 	return sess
 }

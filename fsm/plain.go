@@ -9,28 +9,80 @@ import (
 // Plain requests (design section 6) come from callers such as curl, which have no session and no
 // sequence numbers. There is one plain session for each combination of owner and lock:
 //
-//   - A plain session has either one hold, or one or more waits, but never both. Each
-//     wait is named by a request id. When one of the waits is granted, its hold
-//     satisfies the others as well.
-//   - A hold lists the ids of the requests that it satisfied. A cancel (the caller hung up before
-//     the answer) removes its id, and removing the last id releases the hold. A hold becomes
-//     *uncancellable* once a caller may be relying on it: after it was returned to a request
-//     without an id, or renewed by its token.
-//   - A plain session's TTL never decreases. Several processes may use the same owner name, and a
-//     shorter TTL from one process must not cut the deadline that another was given.
+//   - From cluster version 5, the session belongs to one acquire, and has one hold or one wait. A
+//     repeat has that acquire's id. Any other acquire of the owner is refused, and changes nothing.
+//   - Before version 5, all acquires of an owner share the session. It has one hold or several
+//     waits, and one grant satisfies them all.
+//   - The agent gives each wait a request id of its own. A hold lists the ids of the requests that
+//     it satisfied. A cancel (the caller hung up before the answer) removes its id, and removing
+//     the last id releases the hold. A hold becomes *uncancellable* once a caller may be relying
+//     on it: after it was returned to a request without an id, or renewed by its token.
+//   - A plain session's TTL never decreases. Requests can be applied out of order, and a shorter
+//     TTL must not cut a deadline that was given out.
+
+// acquireID tells a repeat of an acquire from its owner's other acquires. It is zero for the kinds
+// that have none.
+type acquireID = [command.AcquireIDBytes]byte
+
+func acquireIDOf(c *command.Command) (id acquireID) {
+	copy(id[:], c.GetSolePlainTake().GetAcquireId())
+	return id
+}
 
 // PlainID returns the id of the session that plain requests of owner for lock use.
 func PlainID(owner, lock string) ID { return command.PlainID(owner, lock) }
 
+// RefuseSecondAcquire returns the refusal of a plain acquire whose owner has another acquire of the
+// lock, and otherwise nil. It applies the rule of cluster version 5, whatever the state's version is.
+func (s *State) RefuseSecondAcquire(c *command.Command) *command.Result {
+	p := command.PlainAcquireOf(c)
+	sess := s.session(PlainID(p.Owner, p.Lock))
+	if sess == nil || sess.plain == nil || s.plainRepeats(sess, p, acquireIDOf(c)) {
+		return nil
+	}
+	return s.refuseOwnerBusy(p.Lock)
+}
+
+func (s *State) refuseOwnerBusy(lock string) *command.Result {
+	return &command.Result{
+		Code: command.Code_CODE_HELD, Holder: s.holderOf(lock), OwnerBusy: true,
+		Detail: "another acquire of this owner holds the lock or waits for it; to keep a lock, renew it, and to repeat an acquire, send its request id",
+	}
+}
+
+// plainRepeats reports whether p repeats the acquire that a session belongs to. If p or the session has no acquire
+// id, only the request id can show that: an older agent has sent p, or the session is from before version 5.
+func (s *State) plainRepeats(sess *session, p *command.PlainAcquire, id acquireID) (repeats bool) {
+	if id != (acquireID{}) && id == sess.plain.acquire {
+		return true
+	}
+	s.requestsOf(sess.id, 0, func(req *request) bool {
+		repeats = slices.Contains(req.requestIDs(), p.RequestId)
+		return !repeats
+	})
+	return repeats
+}
+
+// HasSoleAcquire reports whether a plain session has an acquire id, which proves that no other acquire was
+// answered with its hold.
+func (s *State) HasSoleAcquire(id ID) bool {
+	sess := s.session(id)
+	return sess != nil && sess.plain != nil && sess.plain.acquire != acquireID{}
+}
+
 // plainAcquire takes the lock for an owner, or joins its queue. ex is nil for an
 // ordinary exclusive lock.
-func (s *State) plainAcquire(p *command.PlainAcquire, ex *extras) *command.Result {
+func (s *State) plainAcquire(p *command.PlainAcquire, ex *extras, id acquireID) *command.Result {
 	sess := s.session(PlainID(p.Owner, p.Lock))
 	if sess != nil && sess.plain == nil {
 		if !s.evict(sess) {
 			return refuse(command.Code_CODE_EXISTS, "a client's session uses the id of this owner and lock")
 		}
 		sess = nil
+	}
+	sole := s.version >= command.VersionSafeDefaults
+	if sole && sess != nil && !s.plainRepeats(sess, p, id) {
+		return s.refuseOwnerBusy(p.Lock)
 	}
 	if sess != nil && !s.plainAny(sess).allows(ex) {
 		return refuse(command.Code_CODE_INVALID, "this owner has the lock, or waits for it, with another mode, number of permits or minimum time: release it first, or use another owner")
@@ -46,7 +98,14 @@ func (s *State) plainAcquire(p *command.PlainAcquire, ex *extras) *command.Resul
 		return s.refuseHeld(command.Code_CODE_HELD, p.Lock)
 	}
 	if sess != nil {
-		if wait := s.plainWait(sess, p.RequestId); wait != nil {
+		wait := s.plainWait(sess, p.RequestId)
+		if sole && wait == nil {
+			// The repeat comes through another agent, or a restarted one. It takes the wait over, so that
+			// its cancel removes the wait, and the former agent's cancel does not.
+			wait = s.plainAny(sess).withRequestIDs([]string{p.RequestId})
+			s.putRequest(wait)
+		}
+		if wait != nil {
 			s.plainRenewLease(s.editable(sess), p.TtlNanos)
 			return s.plainResult(sess.id, wait)
 		}
@@ -55,7 +114,7 @@ func (s *State) plainAcquire(p *command.PlainAcquire, ex *extras) *command.Resul
 		return refusal
 	}
 	if sess == nil {
-		sess = s.plainOpen(p)
+		sess = s.plainOpen(p, id)
 	} else {
 		sess = s.editable(sess)
 		s.plainRenewLease(sess, p.TtlNanos)
@@ -90,10 +149,10 @@ func (s *State) plainRefuseLimit(sess *session, l lock, p *command.PlainAcquire)
 	return nil
 }
 
-func (s *State) plainOpen(p *command.PlainAcquire) *session {
+func (s *State) plainOpen(p *command.PlainAcquire, id acquireID) *session {
 	sess := &session{
 		id: PlainID(p.Owner, p.Lock), ttl: p.TtlNanos, identity: p.Identity,
-		plain: &plain{owner: p.Owner, lock: p.Lock}, renewedAt: s.ticks,
+		plain: &plain{owner: p.Owner, lock: p.Lock, acquire: id}, renewedAt: s.ticks,
 	}
 	s.addSession(sess)
 	s.emit(Event{Kind: EventOpened, Session: sess.id, TTLNanos: sess.ttl})
@@ -104,7 +163,9 @@ func (s *State) plainOpen(p *command.PlainAcquire) *session {
 // sequence.
 func newPlainRequest(sess *session, p *command.PlainAcquire) *request {
 	// Copy on write: views may still read the old struct.
-	sess.plain = &plain{owner: sess.plain.owner, lock: sess.plain.lock, lastSeq: sess.plain.lastSeq + 1}
+	next := *sess.plain
+	next.lastSeq++
+	sess.plain = &next
 	var ids []string
 	if p.RequestId != "" {
 		ids = []string{p.RequestId}
@@ -115,8 +176,8 @@ func newPlainRequest(sess *session, p *command.PlainAcquire) *request {
 	}
 }
 
-// plainAcquireHeld answers an acquire by the owner that holds the lock already. The
-// answer has the same token, and the lease is renewed, unless the hold is revoked.
+// plainAcquireHeld answers a repeat of the acquire that holds the lock, and before version 5 any acquire
+// of its owner. The answer has the same token, and the lease is renewed, unless the hold is revoked.
 func (s *State) plainAcquireHeld(sess *session, p *command.PlainAcquire, ex *extras) *command.Result {
 	hold := s.plainHold(sess)
 	// grantedToIt is true if this is a retry of a request that the hold was granted to.
@@ -202,8 +263,8 @@ func (s *State) plainWait(sess *session, requestID string) *request {
 	return nil
 }
 
-// plainMergeWaits dequeues a plain session's other waits before one is granted, because the grant
-// satisfies them all. It returns the granted wait with all their request ids.
+// plainMergeWaits dequeues a plain session's other waits before one is granted. Before version 5 the
+// grant satisfies them all, so the returned wait has all their request ids. From then on, the others have to ask again.
 func (s *State) plainMergeWaits(sess *session, granted *request) *request {
 	waits, _ := s.waitsAndHoldsOf(sess.id)
 	if len(waits) == 1 {
@@ -216,6 +277,9 @@ func (s *State) plainMergeWaits(sess *session, granted *request) *request {
 			s.dequeue(sess, wait)
 			s.deleteRequest(wait)
 		}
+	}
+	if s.version >= command.VersionSafeDefaults {
+		return granted
 	}
 	slices.Sort(ids)
 	return granted.withRequestIDs(ids)

@@ -272,6 +272,14 @@ func somePlain(d draw, s *State, lock string, token uint64) *command.Command {
 	if d(3) > 0 {
 		a.RequestId = pick(d, someRequests)
 	}
+	if s.version >= command.VersionSafeDefaults && d(3) > 0 {
+		id := acquireID{byte(1 + d(2))}
+		take := &command.SolePlainTake{Acquire: a, AcquireId: id[:]}
+		if d(3) == 0 {
+			take.Terms = someTerms(d)
+		}
+		return &command.Command{Kind: &command.Command_SolePlainTake{SolePlainTake: take}}
+	}
 	if d(3) == 0 {
 		c := &command.Command{}
 		c.SetPlainTake(a, someTerms(d))

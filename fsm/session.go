@@ -46,6 +46,8 @@ type session struct {
 type plain struct {
 	owner, lock string
 	lastSeq     uint64
+	// acquire is zero if the session is from before cluster version 5, or an older agent has opened it.
+	acquire acquireID
 }
 
 func sessionLess(a, b *session) bool { return idLess(&a.id, &b.id) }

@@ -28,6 +28,9 @@ func (sess *session) bytes() int64 {
 	}
 	if sess.plain != nil {
 		n += len(sess.plain.owner) + len(sess.plain.lock)
+		if sess.plain.acquire != (acquireID{}) {
+			n += command.AcquireIDBytes
+		}
 	}
 	return int64(n)
 }
@@ -63,7 +66,10 @@ func (s *State) Adds(c *command.Command) bool {
 	case command.PlainAcquireOf(c) != nil:
 		p := command.PlainAcquireOf(c)
 		sess := s.session(PlainID(p.Owner, p.Lock))
-		return sess == nil || sess.plain == nil || sess.holds == 0 && s.plainWait(sess, p.RequestId) == nil
+		if sess == nil || sess.plain == nil {
+			return true
+		}
+		return s.version < command.VersionSafeDefaults && sess.holds == 0 && s.plainWait(sess, p.RequestId) == nil
 	case c.GetReclaim() != nil:
 		return c.GetReclaim().How == command.Reclaim_HOW_ASK
 	case c.GetDescribe() != nil:

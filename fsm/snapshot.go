@@ -43,6 +43,7 @@ const (
 	// Its header is that of the format that the state would have without them.
 	formatLong = 5
 	// formatSafeDefaults is the format of every state from cluster version 5 on. Its header omits no field.
+	// A plain session can end with the id of its acquire.
 	formatSafeDefaults = 6
 
 	recordBytesMax = 128 << 10

@@ -126,10 +126,8 @@ func (s *State) carryOut(term uint64, c *command.Command) *command.Result {
 	case *command.Command_Tick:
 		s.ticks++
 		return ok()
-	case *command.Command_PlainAcquire:
-		return s.plainAcquire(k.PlainAcquire, nil)
-	case *command.Command_PlainTake, *command.Command_LongPlainTake:
-		return s.plainAcquire(command.PlainAcquireOf(c), extrasOf(command.TermsOf(c)))
+	case *command.Command_PlainAcquire, *command.Command_PlainTake, *command.Command_LongPlainTake, *command.Command_SolePlainTake:
+		return s.plainAcquire(command.PlainAcquireOf(c), extrasOf(command.TermsOf(c)), acquireIDOf(c))
 	case *command.Command_PlainRenew:
 		return s.plainRenew(k.PlainRenew)
 	case *command.Command_PlainRelease:

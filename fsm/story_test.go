@@ -464,6 +464,9 @@ func (y *story) parse(f []string) *command.Command {
 		c.Kind = &command.Command_PlainTake{PlainTake: &command.PlainTake{Acquire: plainAcquire(), Terms: terms()}}
 	case "long-plain-take":
 		c.Kind = &command.Command_LongPlainTake{LongPlainTake: &command.PlainTake{Acquire: plainAcquire(), Terms: terms()}}
+	case "sole-take":
+		id := sessionID(opt["acquire"])
+		c.Kind = &command.Command_SolePlainTake{SolePlainTake: &command.SolePlainTake{Acquire: plainAcquire(), Terms: terms(), AcquireId: id[:]}}
 	case "plain-renew":
 		c.Kind = &command.Command_PlainRenew{PlainRenew: &command.PlainRenew{
 			Owner: a[0], Lock: a[1], Token: num(a[2]), TtlNanos: nanos(or(opt["ttl"], "10s")),

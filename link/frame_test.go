@@ -72,9 +72,9 @@ func TestVersion(t *testing.T) {
 		want       uint32
 		acceptable bool
 	}{
-		{"the same", 1, 1, 1, true},
-		{"newer too", 1, 9, 1, true},
-		{"newer only", 2, 9, 1, false},
+		{"the previous one", 1, 1, 1, true},
+		{"newer too", 1, 9, VersionMax, true},
+		{"newer only", VersionMax + 1, 9, VersionMax, false},
 		{"older only", 0, 0, 0, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {

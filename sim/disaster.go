@@ -98,7 +98,7 @@ func (s *Schedule) takeToken(m *Member, lock string, terms *command.Terms) bool 
 	ctx, cancel := context.WithTimeout(s.stop, 2*time.Second)
 	defer cancel()
 	ask := &command.PlainAcquire{Owner: owner, Lock: lock, TtlNanos: uint64(2 * time.Second)}
-	return s.plainAcquire(ctx, m, ask, terms) != nil
+	return s.plainAcquire(ctx, m, ask, terms, false) != nil
 }
 
 func (x *strike) restartVoters() {

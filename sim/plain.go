@@ -47,7 +47,7 @@ func (p *plainHold) Until() time.Duration {
 }
 
 // extend moves the deadline forward after an answer, as an agent does for its caller. It
-// uses the TTL in the answer, which another caller with the same owner name may have made
+// uses the TTL in the answer, which a repeat of the acquire may have made
 // longer. If the lock is not held, or is revoked, it changes nothing and returns false.
 func (p *plainHold) extend(sent time.Duration, r *command.Result) bool {
 	if r.GetCode() != command.Code_CODE_OK || len(r.Standings) != 1 ||
@@ -79,6 +79,12 @@ func (p *plainHold) release(ctx context.Context) bool {
 	return err == nil
 }
 
+// plainGrant names a plain hold that is not shared.
+type plainGrant struct {
+	owner, lock string
+	token       uint64
+}
+
 // plainIDs is the number of request ids that one owner uses. It is small on purpose: so
 // several callers use the same id, at different agents, and also after it was answered.
 const plainIDs = 3
@@ -96,7 +102,7 @@ func (s *Schedule) plainly(owner string, n int) {
 		ask := &command.PlainAcquire{
 			Owner: owner, Lock: s.lockName(rng), TtlNanos: uint64(scheduleTTLs[rng.IntN(3)]),
 		}
-		if rng.IntN(3) > 0 {
+		if rng.IntN(4) > 0 {
 			ask.RequestId = fmt.Sprintf("%s-%d", owner, rng.IntN(plainIDs))
 		}
 		var terms *command.Terms
@@ -113,25 +119,32 @@ func (s *Schedule) plainly(owner string, n int) {
 func (s *Schedule) plainTurn(m *Member, ask *command.PlainAcquire, terms *command.Terms, rng *rand.Rand) {
 	ctx, cancel := context.WithTimeout(s.stop, time.Duration(20+rng.IntN(5000))*time.Millisecond)
 	defer cancel()
-	h := s.plainAcquire(ctx, m, ask, terms)
+	h := s.plainAcquire(ctx, m, ask, terms, rng.IntN(6) == 0)
 	// Sometimes it does not release the lock, so that its lease must end it.
 	if h == nil || !s.plainUse(ctx, h, time.Duration(ask.TtlNanos), rng) || rng.IntN(5) == 0 {
 		return
 	}
-	// From here on nobody uses this hold, nor do other callers with the same owner name.
+	// From here on nobody uses this hold, nor do other callers with the same request id.
 	s.c.Checks.yield(h.token)
 	h.release(ctx)
 }
 
-// plainAcquire asks m's agent for a lock. It returns nil if that is not granted.
-func (s *Schedule) plainAcquire(ctx context.Context, m *Member, ask *command.PlainAcquire, terms *command.Terms) *plainHold {
+// plainAcquire asks m's agent for a lock. It waits if ask has a request id, unless it is a try. It returns
+// nil if the lock is not granted.
+func (s *Schedule) plainAcquire(ctx context.Context, m *Member, ask *command.PlainAcquire, terms *command.Terms, try bool) *plainHold {
 	a := m.local()
 	if a == nil || !m.Host.Up() {
 		return nil
 	}
 	ask.Identity = "uid:1000@" + m.name
 	s.c.Checks.calling(ask, 1)
-	reply, err := a.Plain().Acquire(ctx, ask, terms, 0)
+	acquire := a.Plain().Try
+	if !try {
+		acquire = func(ctx context.Context, ask *command.PlainAcquire, terms *command.Terms) (plain.Reply, error) {
+			return a.Plain().Acquire(ctx, ask, terms, 0)
+		}
+	}
+	reply, err := acquire(ctx, ask, terms)
 	s.c.Checks.calling(ask, -1)
 	if err != nil {
 		return nil
@@ -150,6 +163,12 @@ func (s *Schedule) plainAcquire(ctx context.Context, m *Member, ask *command.Pla
 	h := &plainHold{c: s.c, m: m, via: a.Plain(), owner: ask.Owner, lock: ask.Lock, token: r.Standings[0].Token}
 	if now := m.Host.Clock()(); h.extend(reply.Sent, r) && h.v-now < time.Duration(r.TtlNanos)/8 {
 		s.c.W.Fail("plain %s was told at %v that it holds %s until %v", ask.Owner, now, ask.Lock, h.v)
+	}
+	if terms.GetMode() != command.Mode_MODE_SHARED && !s.c.cfg.Old {
+		first, again := s.plainGrants.LoadOrStore(plainGrant{h.owner, h.lock, h.token}, ask.RequestId)
+		if again && (first != ask.RequestId || first == "") {
+			s.c.W.Fail("two acquires of plain %s, with the request ids %q and %q, hold %s with token %d", h.owner, first, ask.RequestId, h.lock, h.token)
+		}
 	}
 	s.c.Checks.count("plain holds")
 	s.c.Checks.granted(h)

@@ -38,7 +38,7 @@ func (s *Schedule) share(n int) {
 			ask.RequestId = "request"
 		}
 		ctx, cancel := context.WithTimeout(s.stop, 5*time.Second)
-		if h := s.plainAcquire(ctx, s.c.pick(rng, s.c.everybody()), ask, &command.Terms{Mode: command.Mode_MODE_SHARED}); h != nil {
+		if h := s.plainAcquire(ctx, s.c.pick(rng, s.c.everybody()), ask, &command.Terms{Mode: command.Mode_MODE_SHARED}, false); h != nil {
 			s.c.Checks.count("shared plain holds")
 			holds = append(holds, h)
 			if s.plainUse(ctx, h, time.Duration(ask.TtlNanos), rng) && rng.IntN(2) == 0 {

@@ -21,16 +21,16 @@ func plainToken(r *command.Result) uint64 {
 	return r.Standings[0].Token
 }
 
-// An owner sends plain requests through two agents, and gets one hold with one token. Other
+// An owner sends one acquire through two agents, and gets one hold with one token. Other
 // owners wait by request id. A caller that hangs up no longer waits. A hold that nobody
 // renews ends.
 func TestStoryPlainThroughTwoAgents(t *testing.T) {
 	story(t, func(c *Cluster) {
 		const ttl = 5 * time.Second
 		f1, f2, ctx := c.Forwarders[0], c.Forwarders[1], context.Background()
-		r1, err := c.plainTake(ctx, f1, "o", "", ttl)
+		r1, err := c.plainTake(ctx, f1, "o", "r", ttl)
 		c.must("acquire", err)
-		r2, err := c.plainTake(ctx, f2, "o", "", ttl)
+		r2, err := c.plainTake(ctx, f2, "o", "r", ttl)
 		c.must("acquire again", err)
 		token := plainToken(r1)
 		if token == 0 || plainToken(r2) != token {

@@ -21,6 +21,12 @@ func plainFor(owner string, ttl, wait time.Duration) *api.AcquireRequest {
 	return q
 }
 
+// withID gives an acquire a request id.
+func withID(id string, q *api.AcquireRequest) *api.AcquireRequest {
+	q.RequestId = id
+	return q
+}
+
 // One owner sends requests without a session through two agents. The test checks what the
 // callers are told.
 func TestStoryPlainAPI(t *testing.T) {
@@ -30,13 +36,13 @@ func TestStoryPlainAPI(t *testing.T) {
 		f1, f2 := c.Forwarders[0], c.Forwarders[1]
 		a, b := c.plainAPI(f1), c.plainAPI(f2)
 		before := f1.Host.Clock()()
-		r, err := a.Acquire(ctx, plainFor("o", ttl, 0))
+		r, err := a.Acquire(ctx, withID("r", plainFor("o", ttl, 0)))
 		c.must("acquire", err)
 		token := r.Lock.Token
 		if v := time.Duration(r.Lock.DeadlineNanos); v < before+ttl*98/100 || v > f1.Host.Clock()()+ttl*98/100 {
 			c.Fatal("the holder deadline is %v after the request", v-before)
 		}
-		r2, err := b.Acquire(ctx, plainFor("o", ttl/2, 0))
+		r2, err := b.Acquire(ctx, withID("r", plainFor("o", ttl/2, 0)))
 		c.must("acquire elsewhere, for less", err)
 		if r2.Lock.Token != token || time.Duration(r2.Lock.TtlNanos) != ttl {
 			c.Fatal("answered %v", r2.Lock)
@@ -162,10 +168,10 @@ func TestStoryPlainRevoked(t *testing.T) {
 		ctx := context.Background()
 		m := c.Forwarders[0]
 		a := c.plainAPI(m)
-		r, err := a.Acquire(ctx, plainFor("o", ttl, 0))
+		r, err := a.Acquire(ctx, withID("r", plainFor("o", ttl, 0)))
 		c.must("acquire", err)
 		c.plain(m, &command.Command{Kind: &command.Command_Revoke{Revoke: &command.Revoke{Lock: "x", Token: r.Lock.Token, By: "test"}}})
-		_, err = a.Acquire(ctx, plainFor("o", ttl, 0))
+		_, err = a.Acquire(ctx, withID("r", plainFor("o", ttl, 0)))
 		c.refusedFor("acquired again", err, "REVOKED", "no")
 		_, err = a.Renew(ctx, &api.RenewRequest{Lock: "x", Owner: "o"})
 		c.refusedFor("renewed", err, "REVOKED", "no")

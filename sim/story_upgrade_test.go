@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
@@ -39,11 +40,24 @@ func TestStoryNewClusterGetsTheNewestVersion(t *testing.T) {
 }
 
 // Voters are upgraded one after another. The cluster keeps the older program's version, and so the way
-// back, until the upgrade is finished. Locks work throughout.
+// back, until the upgrade is finished. Locks work throughout. Only then is a plain owner's second acquire refused.
 func TestStoryRollingUpgrade(t *testing.T) {
 	story(t, func(c *Cluster) {
 		a, b := c.open(c.Forwarders[0], "a", 30*time.Second), c.open(c.Forwarders[1], "b", 30*time.Second)
 		kept := c.lock(a, "kept")
+		ctx, plain := context.Background(), c.plainAPI(c.Forwarders[0])
+		acquire := func(owner string, wait time.Duration) (*api.AcquireResponse, error) {
+			q := plainFor(owner, time.Hour, wait)
+			q.Lock = "plain"
+			return plain.Acquire(ctx, q)
+		}
+		held, err := acquire("o", 0)
+		c.must("plain acquire", err)
+		next := make(chan uint64, 1)
+		go func() {
+			r, _ := acquire("p", time.Hour)
+			next <- r.GetLock().GetToken()
+		}()
 		for _, m := range c.Voters {
 			if accepted := c.finishUpgrade(); accepted != (command.VersionNewest == versionOld) {
 				c.Fatal("%s has the older program, and finish-upgrade is accepted: %t", m.Host, accepted)
@@ -55,11 +69,23 @@ func TestStoryRollingUpgrade(t *testing.T) {
 			if version := c.version(); version != versionOld {
 				c.Fatal("the cluster has version %d before the upgrade is finished", version)
 			}
+			if again, err := acquire("o", 0); again.GetLock().GetToken() != held.Lock.Token {
+				c.Fatal("before the upgrade is finished, the owner's second acquire got %v (%v)", again, err)
+			}
 		}
 		c.Wait(time.Minute, "leader that can finish the upgrade", c.finishUpgrade)
 		c.waitNewest(time.Minute)
 		if !kept.Valid() {
 			c.Fatal("the upgrade has cost a lock")
+		}
+		_, err = acquire("o", 0)
+		c.refusedFor("the owner's second acquire", err, "HELD", "no")
+		_, err = plain.Renew(ctx, &api.RenewRequest{Lock: "plain", Token: held.Lock.Token})
+		c.must("renewal of the older hold", err)
+		_, err = plain.Release(ctx, &api.ReleaseRequest{Lock: "plain", Owner: "o"})
+		c.must("release of the older hold", err)
+		if token := <-next; token <= held.Lock.Token {
+			c.Fatal("the older wait got token %d after %d", token, held.Lock.Token)
 		}
 	}, func(cfg *ClusterConfig) { cfg.Old = true })
 }

@@ -11,12 +11,13 @@ func AcquireOf(c *Command) *Acquire {
 // PlainAcquireOf returns the PlainAcquire message of a plain request for a lock, and nil for any
 // other command.
 func PlainAcquireOf(c *Command) *PlainAcquire {
-	return cmp.Or(c.GetPlainAcquire(), c.GetPlainTake().GetAcquire(), c.GetLongPlainTake().GetAcquire())
+	return cmp.Or(c.GetPlainAcquire(), c.GetPlainTake().GetAcquire(), c.GetLongPlainTake().GetAcquire(), c.GetSolePlainTake().GetAcquire())
 }
 
 // TermsOf returns the terms of a request for a lock, or nil if it has none.
 func TermsOf(c *Command) *Terms {
-	return cmp.Or(c.GetTake().GetTerms(), c.GetLongTake().GetTerms(), c.GetPlainTake().GetTerms(), c.GetLongPlainTake().GetTerms())
+	return cmp.Or(c.GetTake().GetTerms(), c.GetLongTake().GetTerms(), c.GetPlainTake().GetTerms(), c.GetLongPlainTake().GetTerms(),
+		c.GetSolePlainTake().GetTerms())
 }
 
 // SetTake makes c a session's request with these terms. It chooses the oldest kind that allows them.

@@ -474,7 +474,7 @@ func (x Reclaim_How) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Reclaim_How.Descriptor instead.
 func (Reclaim_How) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{37, 0}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{38, 0}
 }
 
 type Standing_State int32
@@ -529,7 +529,7 @@ func (x Standing_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Standing_State.Descriptor instead.
 func (Standing_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{38, 0}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{39, 0}
 }
 
 // Entry is one log entry: the commands that one round of group commit gathered.
@@ -654,6 +654,7 @@ type Command struct {
 	//	*Command_LongPlainTake
 	//	*Command_SetMinimum
 	//	*Command_ElapseChanged
+	//	*Command_SolePlainTake
 	//	*Command_RaiseTokens
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
@@ -1020,6 +1021,15 @@ func (x *Command) GetElapseChanged() *ElapseChanged {
 	return nil
 }
 
+func (x *Command) GetSolePlainTake() *SolePlainTake {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SolePlainTake); ok {
+			return x.SolePlainTake
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetRaiseTokens() *RaiseTokens {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_RaiseTokens); ok {
@@ -1163,6 +1173,10 @@ type Command_ElapseChanged struct {
 	ElapseChanged *ElapseChanged `protobuf:"bytes,47,opt,name=elapse_changed,json=elapseChanged,proto3,oneof"`
 }
 
+type Command_SolePlainTake struct {
+	SolePlainTake *SolePlainTake `protobuf:"bytes,60,opt,name=sole_plain_take,json=solePlainTake,proto3,oneof"`
+}
+
 type Command_RaiseTokens struct {
 	RaiseTokens *RaiseTokens `protobuf:"bytes,48,opt,name=raise_tokens,json=raiseTokens,proto3,oneof"`
 }
@@ -1230,6 +1244,8 @@ func (*Command_LongPlainTake) isCommand_Kind() {}
 func (*Command_SetMinimum) isCommand_Kind() {}
 
 func (*Command_ElapseChanged) isCommand_Kind() {}
+
+func (*Command_SolePlainTake) isCommand_Kind() {}
 
 func (*Command_RaiseTokens) isCommand_Kind() {}
 
@@ -2946,6 +2962,70 @@ func (x *PlainTake) GetTerms() *Terms {
 	return nil
 }
 
+// SolePlainTake is a PlainTake with the id of its acquire. While the owner holds the lock or waits for
+// it, a repeat gets that hold or place, and any other acquire is refused with HELD. It needs cluster
+// version 5. From then on, the older kinds repeat an acquire only by its request_id.
+type SolePlainTake struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Acquire *PlainAcquire          `protobuf:"bytes,1,opt,name=acquire,proto3" json:"acquire,omitempty"`
+	Terms   *Terms                 `protobuf:"bytes,2,opt,name=terms,proto3" json:"terms,omitempty"`
+	// 16 bytes, not all zero: a hash of the caller's request id.
+	AcquireId     []byte `protobuf:"bytes,3,opt,name=acquire_id,json=acquireId,proto3" json:"acquire_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SolePlainTake) Reset() {
+	*x = SolePlainTake{}
+	mi := &file_fsm_command_command_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SolePlainTake) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SolePlainTake) ProtoMessage() {}
+
+func (x *SolePlainTake) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SolePlainTake.ProtoReflect.Descriptor instead.
+func (*SolePlainTake) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *SolePlainTake) GetAcquire() *PlainAcquire {
+	if x != nil {
+		return x.Acquire
+	}
+	return nil
+}
+
+func (x *SolePlainTake) GetTerms() *Terms {
+	if x != nil {
+		return x.Terms
+	}
+	return nil
+}
+
+func (x *SolePlainTake) GetAcquireId() []byte {
+	if x != nil {
+		return x.AcquireId
+	}
+	return nil
+}
+
 // Convert changes the mode of a hold, from exclusive to shared or back, and never waits. The hold
 // gets a new token. The command is safe to repeat, because it names the token: the answer is the
 // status of the hold.
@@ -2961,7 +3041,7 @@ type Convert struct {
 
 func (x *Convert) Reset() {
 	*x = Convert{}
-	mi := &file_fsm_command_command_proto_msgTypes[31]
+	mi := &file_fsm_command_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2973,7 +3053,7 @@ func (x *Convert) String() string {
 func (*Convert) ProtoMessage() {}
 
 func (x *Convert) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[31]
+	mi := &file_fsm_command_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2986,7 +3066,7 @@ func (x *Convert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Convert.ProtoReflect.Descriptor instead.
 func (*Convert) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{31}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Convert) GetHold() uint64 {
@@ -3024,7 +3104,7 @@ type Describe struct {
 
 func (x *Describe) Reset() {
 	*x = Describe{}
-	mi := &file_fsm_command_command_proto_msgTypes[32]
+	mi := &file_fsm_command_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3036,7 +3116,7 @@ func (x *Describe) String() string {
 func (*Describe) ProtoMessage() {}
 
 func (x *Describe) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[32]
+	mi := &file_fsm_command_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3049,7 +3129,7 @@ func (x *Describe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Describe.ProtoReflect.Descriptor instead.
 func (*Describe) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{32}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Describe) GetHold() uint64 {
@@ -3088,7 +3168,7 @@ type Elapse struct {
 
 func (x *Elapse) Reset() {
 	*x = Elapse{}
-	mi := &file_fsm_command_command_proto_msgTypes[33]
+	mi := &file_fsm_command_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3100,7 +3180,7 @@ func (x *Elapse) String() string {
 func (*Elapse) ProtoMessage() {}
 
 func (x *Elapse) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[33]
+	mi := &file_fsm_command_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3113,7 +3193,7 @@ func (x *Elapse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Elapse.ProtoReflect.Descriptor instead.
 func (*Elapse) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{33}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Elapse) GetLock() string {
@@ -3152,7 +3232,7 @@ type SetMinimum struct {
 
 func (x *SetMinimum) Reset() {
 	*x = SetMinimum{}
-	mi := &file_fsm_command_command_proto_msgTypes[34]
+	mi := &file_fsm_command_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3164,7 +3244,7 @@ func (x *SetMinimum) String() string {
 func (*SetMinimum) ProtoMessage() {}
 
 func (x *SetMinimum) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[34]
+	mi := &file_fsm_command_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3177,7 +3257,7 @@ func (x *SetMinimum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMinimum.ProtoReflect.Descriptor instead.
 func (*SetMinimum) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{34}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SetMinimum) GetHold() uint64 {
@@ -3214,7 +3294,7 @@ type ElapseChanged struct {
 
 func (x *ElapseChanged) Reset() {
 	*x = ElapseChanged{}
-	mi := &file_fsm_command_command_proto_msgTypes[35]
+	mi := &file_fsm_command_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3226,7 +3306,7 @@ func (x *ElapseChanged) String() string {
 func (*ElapseChanged) ProtoMessage() {}
 
 func (x *ElapseChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[35]
+	mi := &file_fsm_command_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3239,7 +3319,7 @@ func (x *ElapseChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ElapseChanged.ProtoReflect.Descriptor instead.
 func (*ElapseChanged) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{35}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ElapseChanged) GetElapse() *Elapse {
@@ -3267,7 +3347,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3279,7 +3359,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3292,7 +3372,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
 }
 
 // Reclaim asks holders to give a lock up, or takes it from them.
@@ -3316,7 +3396,7 @@ type Reclaim struct {
 
 func (x *Reclaim) Reset() {
 	*x = Reclaim{}
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3328,7 +3408,7 @@ func (x *Reclaim) String() string {
 func (*Reclaim) ProtoMessage() {}
 
 func (x *Reclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3341,7 +3421,7 @@ func (x *Reclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reclaim.ProtoReflect.Descriptor instead.
 func (*Reclaim) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Reclaim) GetLock() string {
@@ -3418,7 +3498,7 @@ type Standing struct {
 
 func (x *Standing) Reset() {
 	*x = Standing{}
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3430,7 +3510,7 @@ func (x *Standing) String() string {
 func (*Standing) ProtoMessage() {}
 
 func (x *Standing) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3443,7 +3523,7 @@ func (x *Standing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Standing.ProtoReflect.Descriptor instead.
 func (*Standing) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Standing) GetSeq() uint64 {
@@ -3546,7 +3626,7 @@ type Holder struct {
 
 func (x *Holder) Reset() {
 	*x = Holder{}
-	mi := &file_fsm_command_command_proto_msgTypes[39]
+	mi := &file_fsm_command_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3558,7 +3638,7 @@ func (x *Holder) String() string {
 func (*Holder) ProtoMessage() {}
 
 func (x *Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[39]
+	mi := &file_fsm_command_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3571,7 +3651,7 @@ func (x *Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holder.ProtoReflect.Descriptor instead.
 func (*Holder) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Holder) GetSession() []byte {
@@ -3639,14 +3719,16 @@ type Result struct {
 	// Resume: the processes of the session as the log lists them, the opener first.
 	Processes []*Process `protobuf:"bytes,10,rep,name=processes,proto3" json:"processes,omitempty"`
 	// For CODE_LIMIT: which limit was reached.
-	Limit         Limit `protobuf:"varint,11,opt,name=limit,proto3,enum=raftlock.command.v1.Limit" json:"limit,omitempty"`
+	Limit Limit `protobuf:"varint,11,opt,name=limit,proto3,enum=raftlock.command.v1.Limit" json:"limit,omitempty"`
+	// For CODE_HELD: another acquire of this plain owner holds the lock or waits for it.
+	OwnerBusy     bool `protobuf:"varint,12,opt,name=owner_busy,json=ownerBusy,proto3" json:"owner_busy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_command_command_proto_msgTypes[40]
+	mi := &file_fsm_command_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3658,7 +3740,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[40]
+	mi := &file_fsm_command_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3671,7 +3753,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Result) GetCode() Code {
@@ -3751,6 +3833,13 @@ func (x *Result) GetLimit() Limit {
 	return Limit_LIMIT_UNSPECIFIED
 }
 
+func (x *Result) GetOwnerBusy() bool {
+	if x != nil {
+		return x.OwnerBusy
+	}
+	return false
+}
+
 // Answered is the cached result of one sequence.
 type Answered struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3762,7 +3851,7 @@ type Answered struct {
 
 func (x *Answered) Reset() {
 	*x = Answered{}
-	mi := &file_fsm_command_command_proto_msgTypes[41]
+	mi := &file_fsm_command_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3774,7 +3863,7 @@ func (x *Answered) String() string {
 func (*Answered) ProtoMessage() {}
 
 func (x *Answered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[41]
+	mi := &file_fsm_command_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3787,7 +3876,7 @@ func (x *Answered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answered.ProtoReflect.Descriptor instead.
 func (*Answered) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{41}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Answered) GetSeq() uint64 {
@@ -3814,7 +3903,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
 	"\n" +
 	"wall_nanos\x18\x03 \x01(\x03R\twallNanos\x128\n" +
-	"\bcommands\x18\x04 \x03(\v2\x1c.raftlock.command.v1.CommandR\bcommands\"\x8c\x11\n" +
+	"\bcommands\x18\x04 \x03(\v2\x1c.raftlock.command.v1.CommandR\bcommands\"\xda\x11\n" +
 	"\aCommand\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x1e\n" +
 	"\n" +
@@ -3860,7 +3949,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x0flong_plain_take\x18- \x01(\v2\x1e.raftlock.command.v1.PlainTakeH\x00R\rlongPlainTake\x12B\n" +
 	"\vset_minimum\x18. \x01(\v2\x1f.raftlock.command.v1.SetMinimumH\x00R\n" +
 	"setMinimum\x12K\n" +
-	"\x0eelapse_changed\x18/ \x01(\v2\".raftlock.command.v1.ElapseChangedH\x00R\relapseChanged\x12E\n" +
+	"\x0eelapse_changed\x18/ \x01(\v2\".raftlock.command.v1.ElapseChangedH\x00R\relapseChanged\x12L\n" +
+	"\x0fsole_plain_take\x18< \x01(\v2\".raftlock.command.v1.SolePlainTakeH\x00R\rsolePlainTake\x12E\n" +
 	"\fraise_tokens\x180 \x01(\v2 .raftlock.command.v1.RaiseTokensH\x00R\vraiseTokensB\x06\n" +
 	"\x04kind\"G\n" +
 	"\tEstablish\x12\x1d\n" +
@@ -3978,7 +4068,12 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x05terms\x18\x02 \x01(\v2\x1a.raftlock.command.v1.TermsR\x05terms\"z\n" +
 	"\tPlainTake\x12;\n" +
 	"\aacquire\x18\x01 \x01(\v2!.raftlock.command.v1.PlainAcquireR\aacquire\x120\n" +
-	"\x05terms\x18\x02 \x01(\v2\x1a.raftlock.command.v1.TermsR\x05terms\"b\n" +
+	"\x05terms\x18\x02 \x01(\v2\x1a.raftlock.command.v1.TermsR\x05terms\"\x9d\x01\n" +
+	"\rSolePlainTake\x12;\n" +
+	"\aacquire\x18\x01 \x01(\v2!.raftlock.command.v1.PlainAcquireR\aacquire\x120\n" +
+	"\x05terms\x18\x02 \x01(\v2\x1a.raftlock.command.v1.TermsR\x05terms\x12\x1d\n" +
+	"\n" +
+	"acquire_id\x18\x03 \x01(\fR\tacquireId\"b\n" +
 	"\aConvert\x12\x12\n" +
 	"\x04hold\x18\x01 \x01(\x04R\x04hold\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12-\n" +
@@ -4043,7 +4138,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x05agent\x18\x03 \x01(\tR\x05agent\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12-\n" +
 	"\x04mode\x18\x05 \x01(\x0e2\x19.raftlock.command.v1.ModeR\x04mode\x12\x16\n" +
-	"\x06permit\x18\x06 \x01(\rR\x06permit\"\xe3\x03\n" +
+	"\x06permit\x18\x06 \x01(\rR\x06permit\"\x82\x04\n" +
 	"\x06Result\x12-\n" +
 	"\x04code\x18\x01 \x01(\x0e2\x19.raftlock.command.v1.CodeR\x04code\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x1e\n" +
@@ -4058,7 +4153,9 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\arenewed\x18\t \x01(\bR\arenewed\x12:\n" +
 	"\tprocesses\x18\n" +
 	" \x03(\v2\x1c.raftlock.command.v1.ProcessR\tprocesses\x120\n" +
-	"\x05limit\x18\v \x01(\x0e2\x1a.raftlock.command.v1.LimitR\x05limit\"Q\n" +
+	"\x05limit\x18\v \x01(\x0e2\x1a.raftlock.command.v1.LimitR\x05limit\x12\x1d\n" +
+	"\n" +
+	"owner_busy\x18\f \x01(\bR\townerBusy\"Q\n" +
 	"\bAnswered\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x123\n" +
 	"\x06result\x18\x02 \x01(\v2\x1b.raftlock.command.v1.ResultR\x06result*\x84\x01\n" +
@@ -4133,7 +4230,7 @@ func file_fsm_command_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_fsm_command_command_proto_goTypes = []any{
 	(EndReason)(0),        // 0: raftlock.command.v1.EndReason
 	(Mode)(0),             // 1: raftlock.command.v1.Mode
@@ -4173,17 +4270,18 @@ var file_fsm_command_command_proto_goTypes = []any{
 	(*Terms)(nil),         // 35: raftlock.command.v1.Terms
 	(*Take)(nil),          // 36: raftlock.command.v1.Take
 	(*PlainTake)(nil),     // 37: raftlock.command.v1.PlainTake
-	(*Convert)(nil),       // 38: raftlock.command.v1.Convert
-	(*Describe)(nil),      // 39: raftlock.command.v1.Describe
-	(*Elapse)(nil),        // 40: raftlock.command.v1.Elapse
-	(*SetMinimum)(nil),    // 41: raftlock.command.v1.SetMinimum
-	(*ElapseChanged)(nil), // 42: raftlock.command.v1.ElapseChanged
-	(*Tick)(nil),          // 43: raftlock.command.v1.Tick
-	(*Reclaim)(nil),       // 44: raftlock.command.v1.Reclaim
-	(*Standing)(nil),      // 45: raftlock.command.v1.Standing
-	(*Holder)(nil),        // 46: raftlock.command.v1.Holder
-	(*Result)(nil),        // 47: raftlock.command.v1.Result
-	(*Answered)(nil),      // 48: raftlock.command.v1.Answered
+	(*SolePlainTake)(nil), // 38: raftlock.command.v1.SolePlainTake
+	(*Convert)(nil),       // 39: raftlock.command.v1.Convert
+	(*Describe)(nil),      // 40: raftlock.command.v1.Describe
+	(*Elapse)(nil),        // 41: raftlock.command.v1.Elapse
+	(*SetMinimum)(nil),    // 42: raftlock.command.v1.SetMinimum
+	(*ElapseChanged)(nil), // 43: raftlock.command.v1.ElapseChanged
+	(*Tick)(nil),          // 44: raftlock.command.v1.Tick
+	(*Reclaim)(nil),       // 45: raftlock.command.v1.Reclaim
+	(*Standing)(nil),      // 46: raftlock.command.v1.Standing
+	(*Holder)(nil),        // 47: raftlock.command.v1.Holder
+	(*Result)(nil),        // 48: raftlock.command.v1.Result
+	(*Answered)(nil),      // 49: raftlock.command.v1.Answered
 }
 var file_fsm_command_command_proto_depIdxs = []int32{
 	8,  // 0: raftlock.command.v1.Entry.commands:type_name -> raftlock.command.v1.Command
@@ -4210,51 +4308,54 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	22, // 21: raftlock.command.v1.Command.reconcile_page:type_name -> raftlock.command.v1.ReconcilePage
 	36, // 22: raftlock.command.v1.Command.take:type_name -> raftlock.command.v1.Take
 	37, // 23: raftlock.command.v1.Command.plain_take:type_name -> raftlock.command.v1.PlainTake
-	38, // 24: raftlock.command.v1.Command.convert:type_name -> raftlock.command.v1.Convert
-	40, // 25: raftlock.command.v1.Command.elapse:type_name -> raftlock.command.v1.Elapse
-	44, // 26: raftlock.command.v1.Command.reclaim:type_name -> raftlock.command.v1.Reclaim
-	39, // 27: raftlock.command.v1.Command.describe:type_name -> raftlock.command.v1.Describe
-	43, // 28: raftlock.command.v1.Command.tick:type_name -> raftlock.command.v1.Tick
+	39, // 24: raftlock.command.v1.Command.convert:type_name -> raftlock.command.v1.Convert
+	41, // 25: raftlock.command.v1.Command.elapse:type_name -> raftlock.command.v1.Elapse
+	45, // 26: raftlock.command.v1.Command.reclaim:type_name -> raftlock.command.v1.Reclaim
+	40, // 27: raftlock.command.v1.Command.describe:type_name -> raftlock.command.v1.Describe
+	44, // 28: raftlock.command.v1.Command.tick:type_name -> raftlock.command.v1.Tick
 	36, // 29: raftlock.command.v1.Command.long_take:type_name -> raftlock.command.v1.Take
 	37, // 30: raftlock.command.v1.Command.long_plain_take:type_name -> raftlock.command.v1.PlainTake
-	41, // 31: raftlock.command.v1.Command.set_minimum:type_name -> raftlock.command.v1.SetMinimum
-	42, // 32: raftlock.command.v1.Command.elapse_changed:type_name -> raftlock.command.v1.ElapseChanged
-	32, // 33: raftlock.command.v1.Command.raise_tokens:type_name -> raftlock.command.v1.RaiseTokens
-	10, // 34: raftlock.command.v1.Open.agent:type_name -> raftlock.command.v1.Agent
-	11, // 35: raftlock.command.v1.Open.process:type_name -> raftlock.command.v1.Process
-	10, // 36: raftlock.command.v1.Resume.agent:type_name -> raftlock.command.v1.Agent
-	11, // 37: raftlock.command.v1.Resume.process:type_name -> raftlock.command.v1.Process
-	15, // 38: raftlock.command.v1.Acquire.metadata:type_name -> raftlock.command.v1.Pair
-	0,  // 39: raftlock.command.v1.End.reason:type_name -> raftlock.command.v1.EndReason
-	20, // 40: raftlock.command.v1.Reconcile.named:type_name -> raftlock.command.v1.Belief
-	20, // 41: raftlock.command.v1.ReconcilePage.named:type_name -> raftlock.command.v1.Belief
-	11, // 42: raftlock.command.v1.Join.process:type_name -> raftlock.command.v1.Process
-	15, // 43: raftlock.command.v1.PlainAcquire.metadata:type_name -> raftlock.command.v1.Pair
-	1,  // 44: raftlock.command.v1.Terms.mode:type_name -> raftlock.command.v1.Mode
-	16, // 45: raftlock.command.v1.Take.acquire:type_name -> raftlock.command.v1.Acquire
-	35, // 46: raftlock.command.v1.Take.terms:type_name -> raftlock.command.v1.Terms
-	27, // 47: raftlock.command.v1.PlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
-	35, // 48: raftlock.command.v1.PlainTake.terms:type_name -> raftlock.command.v1.Terms
-	1,  // 49: raftlock.command.v1.Convert.mode:type_name -> raftlock.command.v1.Mode
-	15, // 50: raftlock.command.v1.Describe.metadata:type_name -> raftlock.command.v1.Pair
-	40, // 51: raftlock.command.v1.ElapseChanged.elapse:type_name -> raftlock.command.v1.Elapse
-	5,  // 52: raftlock.command.v1.Reclaim.how:type_name -> raftlock.command.v1.Reclaim.How
-	6,  // 53: raftlock.command.v1.Standing.state:type_name -> raftlock.command.v1.Standing.State
-	4,  // 54: raftlock.command.v1.Standing.gone:type_name -> raftlock.command.v1.Gone
-	1,  // 55: raftlock.command.v1.Standing.mode:type_name -> raftlock.command.v1.Mode
-	1,  // 56: raftlock.command.v1.Holder.mode:type_name -> raftlock.command.v1.Mode
-	2,  // 57: raftlock.command.v1.Result.code:type_name -> raftlock.command.v1.Code
-	45, // 58: raftlock.command.v1.Result.standings:type_name -> raftlock.command.v1.Standing
-	46, // 59: raftlock.command.v1.Result.holder:type_name -> raftlock.command.v1.Holder
-	48, // 60: raftlock.command.v1.Result.answered:type_name -> raftlock.command.v1.Answered
-	11, // 61: raftlock.command.v1.Result.processes:type_name -> raftlock.command.v1.Process
-	3,  // 62: raftlock.command.v1.Result.limit:type_name -> raftlock.command.v1.Limit
-	47, // 63: raftlock.command.v1.Answered.result:type_name -> raftlock.command.v1.Result
-	64, // [64:64] is the sub-list for method output_type
-	64, // [64:64] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	42, // 31: raftlock.command.v1.Command.set_minimum:type_name -> raftlock.command.v1.SetMinimum
+	43, // 32: raftlock.command.v1.Command.elapse_changed:type_name -> raftlock.command.v1.ElapseChanged
+	38, // 33: raftlock.command.v1.Command.sole_plain_take:type_name -> raftlock.command.v1.SolePlainTake
+	32, // 34: raftlock.command.v1.Command.raise_tokens:type_name -> raftlock.command.v1.RaiseTokens
+	10, // 35: raftlock.command.v1.Open.agent:type_name -> raftlock.command.v1.Agent
+	11, // 36: raftlock.command.v1.Open.process:type_name -> raftlock.command.v1.Process
+	10, // 37: raftlock.command.v1.Resume.agent:type_name -> raftlock.command.v1.Agent
+	11, // 38: raftlock.command.v1.Resume.process:type_name -> raftlock.command.v1.Process
+	15, // 39: raftlock.command.v1.Acquire.metadata:type_name -> raftlock.command.v1.Pair
+	0,  // 40: raftlock.command.v1.End.reason:type_name -> raftlock.command.v1.EndReason
+	20, // 41: raftlock.command.v1.Reconcile.named:type_name -> raftlock.command.v1.Belief
+	20, // 42: raftlock.command.v1.ReconcilePage.named:type_name -> raftlock.command.v1.Belief
+	11, // 43: raftlock.command.v1.Join.process:type_name -> raftlock.command.v1.Process
+	15, // 44: raftlock.command.v1.PlainAcquire.metadata:type_name -> raftlock.command.v1.Pair
+	1,  // 45: raftlock.command.v1.Terms.mode:type_name -> raftlock.command.v1.Mode
+	16, // 46: raftlock.command.v1.Take.acquire:type_name -> raftlock.command.v1.Acquire
+	35, // 47: raftlock.command.v1.Take.terms:type_name -> raftlock.command.v1.Terms
+	27, // 48: raftlock.command.v1.PlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
+	35, // 49: raftlock.command.v1.PlainTake.terms:type_name -> raftlock.command.v1.Terms
+	27, // 50: raftlock.command.v1.SolePlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
+	35, // 51: raftlock.command.v1.SolePlainTake.terms:type_name -> raftlock.command.v1.Terms
+	1,  // 52: raftlock.command.v1.Convert.mode:type_name -> raftlock.command.v1.Mode
+	15, // 53: raftlock.command.v1.Describe.metadata:type_name -> raftlock.command.v1.Pair
+	41, // 54: raftlock.command.v1.ElapseChanged.elapse:type_name -> raftlock.command.v1.Elapse
+	5,  // 55: raftlock.command.v1.Reclaim.how:type_name -> raftlock.command.v1.Reclaim.How
+	6,  // 56: raftlock.command.v1.Standing.state:type_name -> raftlock.command.v1.Standing.State
+	4,  // 57: raftlock.command.v1.Standing.gone:type_name -> raftlock.command.v1.Gone
+	1,  // 58: raftlock.command.v1.Standing.mode:type_name -> raftlock.command.v1.Mode
+	1,  // 59: raftlock.command.v1.Holder.mode:type_name -> raftlock.command.v1.Mode
+	2,  // 60: raftlock.command.v1.Result.code:type_name -> raftlock.command.v1.Code
+	46, // 61: raftlock.command.v1.Result.standings:type_name -> raftlock.command.v1.Standing
+	47, // 62: raftlock.command.v1.Result.holder:type_name -> raftlock.command.v1.Holder
+	49, // 63: raftlock.command.v1.Result.answered:type_name -> raftlock.command.v1.Answered
+	11, // 64: raftlock.command.v1.Result.processes:type_name -> raftlock.command.v1.Process
+	3,  // 65: raftlock.command.v1.Result.limit:type_name -> raftlock.command.v1.Limit
+	48, // 66: raftlock.command.v1.Answered.result:type_name -> raftlock.command.v1.Result
+	67, // [67:67] is the sub-list for method output_type
+	67, // [67:67] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_fsm_command_command_proto_init() }
@@ -4295,6 +4396,7 @@ func file_fsm_command_command_proto_init() {
 		(*Command_LongPlainTake)(nil),
 		(*Command_SetMinimum)(nil),
 		(*Command_ElapseChanged)(nil),
+		(*Command_SolePlainTake)(nil),
 		(*Command_RaiseTokens)(nil),
 	}
 	type x struct{}
@@ -4303,7 +4405,7 @@ func file_fsm_command_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_command_command_proto_rawDesc), len(file_fsm_command_command_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   42,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

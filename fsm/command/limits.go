@@ -30,6 +30,7 @@ const (
 	EntryBytesMax    = 256 << 10
 
 	SessionIDBytes  = 16
+	AcquireIDBytes  = 16
 	SecretHashBytes = 32
 	NameBytesMax    = 512
 	BootIDBytesMax  = 128

@@ -136,6 +136,8 @@ func validFields(c *Command) string {
 		return validPlainAcquire(k.PlainAcquire)
 	case *Command_PlainTake, *Command_LongPlainTake:
 		return first(validPlainAcquire(PlainAcquireOf(c)), validTerms(c))
+	case *Command_SolePlainTake:
+		return first(validPlainAcquire(PlainAcquireOf(c)), validTerms(c), validAcquireID(k.SolePlainTake.GetAcquireId()))
 	case *Command_PlainRenew:
 		return validTTL(k.PlainRenew.GetTtlNanos())
 	case *Command_PlainCancel:
@@ -157,8 +159,18 @@ func validAcquire(a *Acquire) string {
 }
 
 func validPlainAcquire(p *PlainAcquire) string {
-	return first(validTTL(p.GetTtlNanos()), textOrNone("request_id", p.GetRequestId()),
+	return first(validTTL(p.GetTtlNanos()), ValidRequestID(p.GetRequestId()),
 		validMetadata(p.GetMetadata()), text("identity", p.GetIdentity()))
+}
+
+// ValidRequestID returns what is wrong with the request id of a plain acquire, or "" if nothing is.
+func ValidRequestID(id string) string { return textOrNone("request_id", id) }
+
+func validAcquireID(id []byte) string {
+	if len(id) != AcquireIDBytes || [AcquireIDBytes]byte(id) == [AcquireIDBytes]byte{} {
+		return fmt.Sprintf("acquire_id: must be %d bytes that are not all zero, got %d bytes", AcquireIDBytes, len(id))
+	}
+	return ""
 }
 
 // validTerms checks the combination of mode, permits and minimum time. A shared lock has no minimum

@@ -1819,7 +1819,14 @@ type Propose struct {
 	// For a plain release: the applied index that the agent knew when it first sent the release.
 	Since *uint64 `protobuf:"varint,4,opt,name=since,proto3,oneof" json:"since,omitempty"`
 	// This is a retry, and an earlier attempt may have been applied.
-	Again         bool `protobuf:"varint,5,opt,name=again,proto3" json:"again,omitempty"`
+	Again bool `protobuf:"varint,5,opt,name=again,proto3" json:"again,omitempty"`
+	// For a plain acquire: its id. From cluster version 5, the leader logs the command as a SolePlainTake.
+	AcquireId []byte `protobuf:"bytes,6,opt,name=acquire_id,json=acquireId,proto3" json:"acquire_id,omitempty"`
+	// For a plain release: its caller has named the token.
+	ByToken bool `protobuf:"varint,7,opt,name=by_token,json=byToken,proto3" json:"by_token,omitempty"`
+	// For such a release: since proves nothing, so it must be refused unless the token is enough. It needs
+	// version 2 of this protocol.
+	Unsure        bool `protobuf:"varint,8,opt,name=unsure,proto3" json:"unsure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1885,6 +1892,27 @@ func (x *Propose) GetSince() uint64 {
 func (x *Propose) GetAgain() bool {
 	if x != nil {
 		return x.Again
+	}
+	return false
+}
+
+func (x *Propose) GetAcquireId() []byte {
+	if x != nil {
+		return x.AcquireId
+	}
+	return nil
+}
+
+func (x *Propose) GetByToken() bool {
+	if x != nil {
+		return x.ByToken
+	}
+	return false
+}
+
+func (x *Propose) GetUnsure() bool {
+	if x != nil {
+		return x.Unsure
 	}
 	return false
 }
@@ -6453,13 +6481,17 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\rTenantProblem\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
-	"\x05fault\x18\x03 \x01(\bR\x05fault\"\xbb\x01\n" +
+	"\x05fault\x18\x03 \x01(\bR\x05fault\"\x8d\x02\n" +
 	"\aPropose\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.raftlock.command.v1.CommandR\acommand\x12-\n" +
 	"\x05trace\x18\x03 \x01(\v2\x17.raftlock.link.v1.TraceR\x05trace\x12\x19\n" +
 	"\x05since\x18\x04 \x01(\x04H\x00R\x05since\x88\x01\x01\x12\x14\n" +
-	"\x05again\x18\x05 \x01(\bR\x05againB\b\n" +
+	"\x05again\x18\x05 \x01(\bR\x05again\x12\x1d\n" +
+	"\n" +
+	"acquire_id\x18\x06 \x01(\fR\tacquireId\x12\x19\n" +
+	"\bby_token\x18\a \x01(\bR\abyToken\x12\x16\n" +
+	"\x06unsure\x18\b \x01(\bR\x06unsureB\b\n" +
 	"\x06_since\"I\n" +
 	"\x05Trace\x12 \n" +
 	"\vtraceparent\x18\x01 \x01(\tR\vtraceparent\x12\x1e\n" +

@@ -223,8 +223,10 @@ func (m *Model) promote(lock string) {
 		c := q[0]
 		x := m.sessions[c.session]
 		for _, o := range q[1:] {
-			if x.owner != "" && o.session == x.id { // one grant answers all requests of an owner
-				c.requests = append(c.requests, o.requests...)
+			if x.owner != "" && o.session == x.id { // before version 5, one grant answers all requests of an owner
+				if m.version < 5 {
+					c.requests = append(c.requests, o.requests...)
+				}
 				m.forget(o)
 			}
 		}

@@ -9,12 +9,8 @@ import (
 
 func (m *Model) plain(c *command.Command) *command.Result {
 	switch k := c.Kind.(type) {
-	case *command.Command_PlainAcquire:
-		return m.plainAcquire(k.PlainAcquire, nil)
-	case *command.Command_PlainTake:
-		return m.plainAcquire(k.PlainTake.Acquire, k.PlainTake.Terms)
-	case *command.Command_LongPlainTake:
-		return m.plainAcquire(k.LongPlainTake.Acquire, k.LongPlainTake.Terms)
+	case *command.Command_PlainAcquire, *command.Command_PlainTake, *command.Command_LongPlainTake, *command.Command_SolePlainTake:
+		return m.plainAcquire(command.PlainAcquireOf(c), command.TermsOf(c), string(c.GetSolePlainTake().GetAcquireId()))
 	case *command.Command_PlainCancel:
 		return m.plainCancel(k.PlainCancel)
 	case *command.Command_PlainRenew:
@@ -36,7 +32,7 @@ func (m *Model) plain(c *command.Command) *command.Result {
 	return ok
 }
 
-func (m *Model) plainAcquire(p *command.PlainAcquire, terms *command.Terms) *command.Result {
+func (m *Model) plainAcquire(p *command.PlainAcquire, terms *command.Terms, acquire string) *command.Result {
 	id := fsm.PlainID(p.Owner, p.Lock)
 	x := m.sessions[id]
 	if x != nil && x.owner == "" {
@@ -50,6 +46,11 @@ func (m *Model) plainAcquire(p *command.PlainAcquire, terms *command.Terms) *com
 	var own []*claim
 	if x = m.sessions[id]; x != nil {
 		own = x.sorted()
+	}
+	// From version 5, an owner has one acquire at a time.
+	named := slices.ContainsFunc(own, func(c *claim) bool { return !c.uncancellable && slices.Contains(c.requests, p.RequestId) })
+	if m.version >= 5 && x != nil && !named && (acquire == "" || acquire != x.acquire) {
+		return &command.Result{Code: command.Code_CODE_HELD, Holder: m.holder(p.Lock), OwnerBusy: true}
 	}
 	var h, waits *claim
 	for _, c := range own {
@@ -71,13 +72,16 @@ func (m *Model) plainAcquire(p *command.PlainAcquire, terms *command.Terms) *com
 	if now := room && m.first(c) && waits == nil; !now && p.RequestId == "" {
 		return &command.Result{Code: command.Code_CODE_HELD, Holder: m.holder(p.Lock)}
 	}
+	if m.version >= 5 && waits != nil && !named {
+		waits.requests = []string{p.RequestId}
+	}
 	for _, c := range own {
 		if c.requests[0] == p.RequestId {
 			return m.plainRenewed(c, p.TtlNanos)
 		}
 	}
 	if x == nil {
-		x = &session{id: id, owner: p.Owner, lock: p.Lock, identity: p.Identity, ttl: p.TtlNanos, claims: map[uint64]*claim{}}
+		x = &session{id: id, owner: p.Owner, acquire: acquire, lock: p.Lock, identity: p.Identity, ttl: p.TtlNanos, claims: map[uint64]*claim{}}
 		m.sessions[id] = x
 		m.tell(x, fsm.Event{Kind: fsm.EventOpened, TTLNanos: x.ttl})
 	} else {

@@ -26,6 +26,7 @@ type session struct {
 	claims      map[uint64]*claim // by sequence
 	identity    string
 	owner, lock string // only of a plain session
+	acquire     string // the id of its acquire, if it has one
 	made        uint64
 	ticks       uint64 // since it was last renewed
 }

@@ -37,13 +37,13 @@ type fields struct {
 }
 
 var (
-	acquireFields = fields{"acquire", []string{"key", "owner", "ttl"}, []string{"wait", "priority", "metadata", "request_id", "shared", "permits", "hold_at_least"}}
-	renewFields   = fields{"renew", []string{"key", "owner"}, []string{"ttl", "version"}}
-	releaseFields = fields{"release", []string{"key", "owner"}, []string{"ttl", "version"}}
+	acquireFields = fields{"acquire", []string{"key", "ttl"}, []string{"owner", "wait", "priority", "metadata", "request_id", "shared", "permits", "hold_at_least"}}
+	renewFields   = fields{"renew", []string{"key"}, []string{"version", "owner", "ttl"}}
+	releaseFields = fields{"release", []string{"key"}, []string{"version", "owner", "ttl"}}
 )
 
 // requestBody is the body of a request. An absent field is nil or zero. Zero is unambiguous,
-// because explicit empty names and version 0 are refused.
+// because version 0 and empty names are refused. An empty owner counts as absent.
 type requestBody struct {
 	key, owner, requestID string
 	ttl, wait             *uint64
@@ -74,8 +74,13 @@ func (q *requestBody) terms() *api.Terms {
 
 // fieldParsers maps each field to the function that parses its value.
 var fieldParsers = map[string]func(*requestBody, json.RawMessage) error{
-	"key":   func(q *requestBody, v json.RawMessage) (err error) { q.key, err = nameOf("key", v); return err },
-	"owner": func(q *requestBody, v json.RawMessage) (err error) { q.owner, err = nameOf("owner", v); return err },
+	"key": func(q *requestBody, v json.RawMessage) (err error) { q.key, err = nameOf("key", v); return err },
+	"owner": func(q *requestBody, v json.RawMessage) (err error) {
+		if string(v) != `""` { // like an absent one
+			q.owner, err = nameOf("owner", v)
+		}
+		return err
+	},
 	"request_id": func(q *requestBody, v json.RawMessage) (err error) {
 		q.requestID, err = nameOf("request_id", v)
 		return err
@@ -183,7 +188,7 @@ var errNotJSON = errors.New("not JSON")
 // notAnObject returns the error for a body that is not a JSON object, with the position of the
 // syntax error and an example.
 func notAnObject(body []byte) error {
-	const example = `{"key":"jobs","owner":"me","ttl":"30s"}`
+	const example = `{"key":"jobs","ttl":"30s"}`
 	var syntax *json.SyntaxError
 	if !errors.As(json.Unmarshal(body, new(json.RawMessage)), &syntax) {
 		return invalid("the body must be a JSON object, such as %s", example)

@@ -113,7 +113,7 @@ func (l *Leader) gatherBeats() {
 // proposeFor queues a command. If the command is refused, the answer goes out at once.
 // It returns false if the link must end.
 func (d *downlink) proposeFor(p *linkpb.Propose) bool {
-	c := p.Command
+	c := identified(p)
 	if c == nil {
 		return false
 	}
@@ -132,7 +132,7 @@ func (d *downlink) proposeFor(p *linkpb.Propose) bool {
 		}}))
 		return true
 	}
-	dropUnknown(c.ProtoReflect())
+	dropUnknown(p.Command.ProtoReflect()) // c has the same parts
 	if r := d.filter.Check(c); r != nil {
 		d.Send(proposedFrame(&linkpb.Proposed{Id: p.Id, Outcome: linkpb.Proposed_OUTCOME_APPLIED, Result: r}))
 		return true
@@ -141,10 +141,13 @@ func (d *downlink) proposeFor(p *linkpb.Propose) bool {
 	arrived := time.Now()
 	proposal, undo, ok := d.filter.Reserve(consensus.Proposal{
 		Command: c, Vital: kind.Vital,
-		Done: func(r *command.Result, err error) { t.end(r, err); d.answer(p.Id, c, r, err, t, time.Since(arrived)) },
+		Done: func(r *command.Result, err error) { t.end(r, err); d.answer(p, c, r, err, t, time.Since(arrived)) },
 	}, p)
 	if !ok {
 		return false
+	}
+	if command.PlainAcquireOf(c) != nil {
+		proposal = d.leader.prepareAcquire(proposal, p.Command)
 	}
 	t = d.leader.traceOf(p)
 	proposal.Span = t.span()
@@ -193,13 +196,12 @@ var errReplaced = errors.New("the agent has replaced this link with a newer one"
 // answer sends the result of a proposal. For an open, a resume or a reconcile, the answer also says
 // whether the heartbeats on this link renew the session from now on (Confirmed). answer runs on the
 // proposer's goroutine.
-func (d *downlink) answer(id uint64, c *command.Command, r *command.Result, err error, t *traced, took time.Duration) {
-	l := d.leader
+func (d *downlink) answer(sent *linkpb.Propose, c *command.Command, r *command.Result, err error, t *traced, took time.Duration) {
+	l, id := d.leader, sent.Id
 	f := &linkpb.Proposed{Id: id, Outcome: linkpb.Proposed_OUTCOME_APPLIED, Result: r}
 	var resumed fsm.SessionInfo
 	if err == nil {
 		l.nameHolder(c, f, t)
-		l.warnOfSharedOwner(c, r)
 		if c.GetResume() != nil && r.Code == command.Code_CODE_OK {
 			l.replica.Inspect(func(s *fsm.State) { resumed, _ = s.Session(fsm.ID(c.Session)) })
 		}
@@ -211,6 +213,7 @@ func (d *downlink) answer(id uint64, c *command.Command, r *command.Result, err 
 		return
 	}
 	f.Holds = uint64(resumed.Holds)
+	l.warnOfSecondAcquire(c, sent.AcquireId, r)
 	if command.AcquireOf(c) != nil || command.PlainAcquireOf(c) != nil {
 		replication := min(took, l.leadership.ReplicationTime())
 		f.ReplicationNanos, f.QueuedNanos = uint64(replication), uint64(took-replication)
@@ -231,7 +234,7 @@ func (d *downlink) answer(id uint64, c *command.Command, r *command.Result, err 
 			f.Confirmed = l.leases.Confirm(fsm.ID(c.Session), c.Attachment, d.hello.Incarnation)
 		}
 	}
-	if p := command.PlainAcquireOf(c); p != nil && waits(r) {
+	if p := command.PlainAcquireOf(c); p != nil && (waits(r) || r.OwnerBusy && p.RequestId != "") {
 		d.notifyAbout(p)
 	}
 	if renewsPlain(c) || c.GetPlainRelease() != nil {

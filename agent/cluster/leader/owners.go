@@ -1,36 +1,94 @@
 package leader
 
+// An owner has one acquire of a plain lock at a time (design section 6). From cluster version 5 the state
+// machine sees to that. This file gives it the acquire's id, and covers the time before that version.
+
 import (
-	"strings"
+	"cmp"
 	"time"
 
+	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
-// ownerWarningEvery is the least time between two warnings of warnOfSharedOwner about one lock.
+// ownerWarningEvery is the least time between two warnings of warnOfSecondAcquire about one lock.
 const ownerWarningEvery = time.Minute
 
-// warnOfSharedOwner warns if a plain acquire has joined a hold or a wait that its owner began through another
-// agent. Such a request is not refused, because it may be a retry.
-// It reads the state machine, so the caller must not hold Leader.mu.
-func (l *Leader) warnOfSharedOwner(c *command.Command, r *command.Result) {
-	p := command.PlainAcquireOf(c)
-	if p == nil || r.Code != command.Code_CODE_OK {
-		return
+// Age says whether a cluster is new and still waits for the newest cluster version.
+type Age int32
+
+const (
+	// AgeUnknown: too few members have connected to tell.
+	AgeUnknown Age = iota
+	// AgeNew: only absent members delay the version, and no rollback is possible.
+	AgeNew
+	// AgeSettled: the cluster has the newest version, or is being upgraded.
+	AgeSettled
+)
+
+// AnnounceAge tells the leader the cluster's age. In a new cluster, it refuses an owner's second acquire itself.
+func (l *Leader) AnnounceAge(a Age) { l.age.Store(int32(a)) }
+
+// identified returns the command of a proposal. A plain acquire gets its id, and so the kind of version 5.
+// Agents send the id beside the command, because an older leader ignores it there.
+func identified(p *linkpb.Propose) *command.Command {
+	c := p.Command
+	acquire := command.PlainAcquireOf(c)
+	if acquire == nil || len(p.AcquireId) == 0 || command.Valid(c) != "" {
+		return c
 	}
-	var first fsm.SessionInfo
-	var exists bool // a later command of the same entry may have ended the session
-	l.replica.Inspect(func(s *fsm.State) { first, exists = s.Session(fsm.PlainID(p.Owner, p.Lock)) })
-	if exists && agentName(first.Identity) != agentName(p.Identity) && l.ownerWarnings.Allow(p.Lock) {
-		l.log.Warn("one owner has asked for a lock through two agents: if these are two jobs, both get the lock, so give each run its own owner",
-			key.Lock, p.Lock, key.Owner, p.Owner, "user", p.Identity, "first_user", first.Identity)
-	}
+	return &command.Command{Kind: &command.Command_SolePlainTake{SolePlainTake: &command.SolePlainTake{
+		Acquire: acquire, Terms: command.TermsOf(c), AcquireId: p.AcquireId,
+	}}}
 }
 
-// agentName returns the agent's name in an identity such as "uid:1000@web-1".
-func agentName(identity string) string {
-	_, agent, _ := strings.Cut(identity, "@")
-	return agent
+// prepareAcquire returns the proposal of a plain acquire with a check that takes the id away again below
+// version 5. sent is the command as the agent has sent it.
+func (l *Leader) prepareAcquire(p consensus.Proposal, sent *command.Command) consensus.Proposal {
+	p.First = Age(l.age.Load()) != AgeSettled // the check may have to see the owner's previous acquire
+	c, check := p.Command, p.Check
+	p.Check = func(s *fsm.State) (refusal *command.Result) {
+		if s.Version() < command.VersionSafeDefaults {
+			c.Kind = sent.Kind
+			if Age(l.age.Load()) == AgeNew {
+				refusal = s.RefuseSecondAcquire(c)
+			}
+		}
+		if refusal == nil && check != nil {
+			return check(s)
+		}
+		return refusal
+	}
+	return p
+}
+
+// admitWait answers a wait whose owner has another acquire, so that it costs no log entry. A deposed leader
+// does no harm with that answer, because the agent asks again on its next link.
+func admitWait(c *command.Command, s *fsm.State, touched bool) *command.Result {
+	if touched || c.GetSolePlainTake().GetAcquire().GetRequestId() == "" {
+		return nil
+	}
+	return s.RefuseSecondAcquire(c)
+}
+
+// warnOfSecondAcquire warns of an acquire that was applied, and that version 5 refuses. c is its command
+// in the log. The caller holds mu.
+func (l *Leader) warnOfSecondAcquire(c *command.Command, acquireID []byte, r *command.Result) {
+	p := command.PlainAcquireOf(c)
+	if p == nil || r.Code != command.Code_CODE_OK || c.GetSolePlainTake() != nil {
+		return
+	}
+	session, id := fsm.PlainID(p.Owner, p.Lock), cmp.Or(string(acquireID), p.RequestId)
+	first, known := l.acquires[session]
+	if !known {
+		l.acquires[session] = id
+	}
+	second := known && id != first || r.Renewed && (!known || id == "")
+	if second && l.ownerWarnings.Allow(p.Lock) {
+		l.log.Warn("an owner has acquired a lock that it already holds or waits for; from cluster version 5, such an acquire waits or is refused, "+
+			"so use renew to keep a lock, and the same request id to repeat an acquire", key.Lock, p.Lock, key.Owner, p.Owner, "user", p.Identity)
+	}
 }

@@ -2,12 +2,14 @@ package leader
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/link/linkpb"
 )
-
-const ownerWarning = "one owner has asked for a lock through two agents"
 
 // plainWait returns a request of the owner "o" that waits for a lock.
 func (s *sidecar) plainWait(lock, requestID string) *command.Command {
@@ -16,54 +18,124 @@ func (s *sidecar) plainWait(lock, requestID string) *command.Command {
 	return c
 }
 
-func TestOneOwnerOnTwoHostsGetsAWarning(t *testing.T) {
-	withWarnings(t, ownerWarning, func(t *testing.T, v *voter, log *warnings) {
+// soleTake returns an acquire of the lock "x" by the owner "o".
+func soleTake(acquire byte, requestID string, mode command.Mode) *command.Command {
+	id := [command.AcquireIDBytes]byte{acquire}
+	terms := &command.Terms{Mode: mode}
+	if mode == command.Mode_MODE_PERMIT {
+		terms.Permits = 2
+	}
+	return &command.Command{Kind: &command.Command_SolePlainTake{SolePlainTake: &command.SolePlainTake{
+		Acquire: &command.PlainAcquire{Owner: "o", Lock: "x", TtlNanos: uint64(time.Minute), Identity: "uid:1", RequestId: requestID},
+		Terms:   terms, AcquireId: id[:],
+	}}}
+}
+
+func (v *voter) raiseToSafeDefaults() {
+	v.apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: command.VersionSafeDefaults}}})
+}
+
+// acquireAs sends a plain acquire as an agent of this release does.
+func (s *sidecar) acquireAs(acquire byte, c *command.Command) *command.Result {
+	id := [command.AcquireIDBytes]byte{acquire}
+	s.lastID++
+	s.up <- []*link.Up{{Frame: &linkpb.Up_Propose{Propose: &linkpb.Propose{Id: s.lastID, Command: c, AcquireId: id[:]}}}}
+	return s.result(s.lastID)
+}
+
+func TestWarningOfWhatVersion5Refuses(t *testing.T) {
+	withWarnings(t, "an owner has acquired a lock that it already holds", func(t *testing.T, v *voter, log *warnings) {
 		a, b := v.host("a"), v.host("b")
-		first, second := a.ok(a.plain("x")), b.ok(b.plain("x"))
-		if got, want := second.Standings[0].Token, first.Standings[0].Token; got != want {
-			t.Errorf("the second host got the token %d, want %d", got, want)
-		}
-		log.want(t, "lock=x owner=o user=uid:1@b first_user=uid:1@a")
+		a.acquireAs(1, a.plain("x"))
+		b.acquireAs(1, b.plain("x"))
+		log.want(t)
+		a.acquireAs(2, a.plain("x"))
+		log.want(t, "lock=x owner=o user=uid:1@a")
 
 		b.ok(b.open(idOf("holder")).acquire("busy"))
 		b.ok(b.plainWait("busy", "1"))
+		b.ok(b.plainWait("busy", "1"))
+		log.want(t)
 		a.ok(a.plainWait("busy", "2"))
-		log.want(t, "lock=busy owner=o user=uid:1@a first_user=uid:1@b")
+		log.want(t, "lock=busy owner=o user=uid:1@a")
 
 		time.Sleep(59 * time.Second)
 		b.ok(b.plain("x"))
 		log.want(t)
 		time.Sleep(time.Second)
 		b.ok(b.plain("x"))
-		log.want(t, "lock=x owner=o user=uid:1@b first_user=uid:1@a")
+		log.want(t, "lock=x owner=o user=uid:1@b")
+
+		v.raiseToSafeDefaults()
+		if r := a.acquireAs(3, a.plain("x")); !r.OwnerBusy {
+			t.Errorf("at version 5: got %v", r)
+		}
 	})
 }
 
-func TestOneOwnerInTwoPodsGetsAWarning(t *testing.T) {
-	withWarnings(t, ownerWarning, func(t *testing.T, v *voter, log *warnings) {
-		a, b := v.connect(tenant("shop"), "a"), v.connect(tenant("shop"), "b")
-		a.ok(a.plain("shop/x"))
-		b.ok(b.plain("shop/x"))
-		log.want(t, "lock=shop/x owner=o user=uid:1@shop/b first_user=uid:1@shop/a")
+func TestNewClusterRefusesASecondAcquireBelowVersion5(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		v.leader.AnnounceAge(AgeNew)
+		a := v.host("a")
+		if first, second := a.acquireAs(1, a.plain("x")), a.acquireAs(2, a.plain("x")); first.Code != command.Code_CODE_OK || !second.OwnerBusy {
+			t.Errorf("got %v, and then %v", first, second)
+		}
 	})
 }
 
-func TestNoWarningWithoutASharedOwner(t *testing.T) {
-	withWarnings(t, ownerWarning, func(t *testing.T, v *voter, log *warnings) {
-		a, b := v.host("a"), v.host("b")
-		token := a.ok(a.plain("x")).Standings[0].Token
-		a.ok(a.plain("x"))
-		underSudo := a.plain("x")
-		underSudo.GetPlainAcquire().Identity = "uid:0@a"
-		a.ok(underSudo)
-
-		b.ok(&command.Command{Kind: &command.Command_PlainRenew{PlainRenew: &command.PlainRenew{Owner: "o", Lock: "x", Token: token, TtlNanos: uint64(time.Hour)}}})
-		b.ok(&command.Command{Kind: &command.Command_PlainRelease{PlainRelease: &command.PlainRelease{Owner: "o", Lock: "x", Token: token}}})
-		b.ok(b.plain("x"))
-
-		a.ok(a.open(idOf("holder")).acquire("busy"))
-		a.ok(a.plainWait("busy", "1"))
-		b.want(command.Code_CODE_HELD, b.plain("busy"))
-		log.want(t)
+func TestWaitBehindItsOwnerCostsNoEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newVoter(t)
+		v.start()
+		defer v.stop()
+		v.raiseToSafeDefaults()
+		v.apply(soleTake(1, "", command.Mode_MODE_EXCLUSIVE))
+		before := v.changes.Index()
+		if r := v.apply(soleTake(2, "a.1", command.Mode_MODE_EXCLUSIVE)); !r.OwnerBusy || v.changes.Index() != before {
+			t.Errorf("got %v, after %d entries", r, v.changes.Index()-before)
+		}
 	})
+}
+
+// The release is older than a renewal, or its index proves nothing. It is applied only if its token is enough.
+func TestReleaseByToken(t *testing.T) {
+	for _, c := range []struct {
+		name           string
+		mode           command.Mode
+		older, byToken bool // older: the hold is from before version 5
+		want           command.Code
+	}{
+		{"exclusive", command.Mode_MODE_EXCLUSIVE, false, true, command.Code_CODE_OK},
+		{"permit", command.Mode_MODE_PERMIT, false, true, command.Code_CODE_OK},
+		{"shared", command.Mode_MODE_SHARED, false, true, command.Code_CODE_SUPERSEDED},
+		{"the agent has looked the token up", command.Mode_MODE_EXCLUSIVE, false, false, command.Code_CODE_SUPERSEDED},
+		{"an older hold", command.Mode_MODE_EXCLUSIVE, true, true, command.Code_CODE_SUPERSEDED},
+	} {
+		for _, unsure := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				v := newVoter(t)
+				l := v.start()
+				defer v.stop()
+				take := soleTake(1, "", c.mode)
+				if c.older {
+					take.Kind = &command.Command_PlainAcquire{PlainAcquire: command.PlainAcquireOf(take)}
+				} else {
+					v.raiseToSafeDefaults()
+				}
+				token := v.apply(take).Standings[0].Token
+				v.raiseToSafeDefaults()
+				since := v.changes.Index()
+				if !unsure {
+					v.apply(&command.Command{Kind: &command.Command_PlainRenew{PlainRenew: &command.PlainRenew{Owner: "o", Lock: "x", Token: token, TtlNanos: uint64(time.Minute)}}})
+				}
+				release := &command.Command{Kind: &command.Command_PlainRelease{PlainRelease: &command.PlainRelease{Owner: "o", Lock: "x", Token: token}}}
+				l.noteRelease(&linkpb.Propose{Command: release, Since: &since, ByToken: c.byToken, Unsure: unsure})
+				r, held := v.apply(release), false
+				v.node.Inspect(func(s *fsm.State) { _, held = s.View().Get("x") })
+				if r.Code != c.want || held != (c.want != command.Code_CODE_OK) {
+					t.Errorf("%s, unsure %t: got %v, and the lock is held: %t; want %v", c.name, unsure, r, held, c.want)
+				}
+			})
+		}
+	}
 }

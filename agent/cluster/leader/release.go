@@ -52,8 +52,9 @@ func (l *Leader) renewedSince(id fsm.ID, index uint64) bool {
 	return renewed && at >= index
 }
 
-// admitRelease keeps a delayed plain release from ending a hold that its owner has asked for since. The
-// token cannot prevent that: an acquire by the holder keeps it, and all who share a lock have the same.
+// admitRelease keeps a delayed plain release from ending a hold that its owner has asked for since. A token
+// that the caller has named prevents that, unless all who share the lock have it, or the hold may have been
+// given to several acquires.
 //
 // If the release is a retry, and the owner's hold has ended since it was first sent, the answer is
 // STALE_TOKEN: nothing is left to release. If the leader cannot tell which hold is meant, the
@@ -64,6 +65,15 @@ func (l *Leader) admitRelease(c *command.Command, s *fsm.State, touched bool) *c
 		return nil
 	}
 	id := fsm.PlainID(p.Owner, p.Lock)
+	if sent.ByToken && s.HasSoleAcquire(id) && !s.Shares(p.Lock, p.Token) {
+		return nil
+	}
+	if sent.Unsure {
+		if _, exists := s.Session(id); exists || touched {
+			return superseded()
+		}
+		return nil // it can end nothing
+	}
 	renewed := l.renewedSince(id, min(sent.GetSince(), s.Index())) // a renewal in this batch has s.Index()
 	if !renewed && !s.Shares(p.Lock, p.Token) {
 		return nil
@@ -74,7 +84,11 @@ func (l *Leader) admitRelease(c *command.Command, s *fsm.State, touched bool) *c
 	case freed && sent.Again:
 		return &command.Result{Code: command.Code_CODE_STALE_TOKEN, Detail: "the hold has ended, and the owner may have taken the lock again"}
 	case renewed, taken, freed, touched, !known:
-		return &command.Result{Code: command.Code_CODE_SUPERSEDED, Detail: "the owner may have taken the lock again since the release was sent"}
+		return superseded()
 	}
 	return nil
+}
+
+func superseded() *command.Result {
+	return &command.Result{Code: command.Code_CODE_SUPERSEDED, Detail: "the owner may have taken the lock again since the release was sent"}
 }

@@ -21,9 +21,9 @@ var decisions = []struct{ why, fields string }{
 	{"ignored, with all that it contains", "Hello: server relayed; Beat: applied leaving marked leaving_nanos stalled starting vitals unverified catching_up unreached preferred_wait_nanos"},
 	{"refused, with all that it contains", "Command: establish jump_tokens raise_tokens set_version set_voters elapse elapse_changed tick; Query: counts"},
 	{"a kind that guard/rights.go knows, or a part of one",
-		"Up: beat propose query; Propose: command; Query: get list sessions watch tenant; Take: acquire terms; PlainTake: acquire terms; Open: agent; Resume: agent;" +
+		"Up: beat propose query; Propose: command; Query: get list sessions watch tenant; Take: acquire terms; PlainTake: acquire terms; SolePlainTake: acquire terms; Open: agent; Resume: agent;" +
 			"Command: open resume set_ttl acquire release cancel end reconcile acknowledge join leave revoke plain_acquire plain_renew plain_release plain_cancel " +
-			"reconcile_page take plain_take convert reclaim describe long_take long_plain_take set_minimum"},
+			"reconcile_page take plain_take convert reclaim describe long_take long_plain_take sole_plain_take set_minimum"},
 	{"must be within the tenant's prefixes",
 		"Acquire: lock; PlainAcquire: lock; PlainRenew: lock; PlainRelease: lock; PlainCancel: lock; Revoke: lock; Reclaim: lock; GetLock: lock; ListLocks: prefix"},
 	{"must name this sidecar", "Agent: name incarnation; Open: identity; PlainAcquire: identity; Revoke: by; Reclaim: by; ListSessions: agent"},
@@ -36,9 +36,9 @@ var decisions = []struct{ why, fields string }{
 			"Convert: hold token mode; Describe: hold token metadata; SetMinimum: hold token least_nanos"},
 	{"concerns only a lock within the prefixes, and counts as the tenant's memory",
 		"Acquire: try priority metadata; Pair: key value; Terms: mode permits least_nanos; PlainAcquire: owner ttl_nanos request_id priority metadata;" +
-			"PlainRenew: owner token ttl_nanos; PlainRelease: owner token; PlainCancel: owner request_id; Revoke: token now; Reclaim: holder token how reason until"},
+			"SolePlainTake: acquire_id; PlainRenew: owner token ttl_nanos; PlainRelease: owner token; PlainCancel: owner request_id; Revoke: token now; Reclaim: holder token how reason until"},
 	{"concerns only this link, and is paced",
-		"Beat: number except; Propose: id trace since again; Trace: traceparent tracestate; Query: id stale upkeep; GetLock: people brief token owner; WatchLocks: after up_to;" +
+		"Beat: number except; Propose: id trace since again acquire_id by_token unsure; Trace: traceparent tracestate; Query: id stale upkeep; GetLock: people brief token owner; WatchLocks: after up_to;" +
 			"ListLocks: pattern owner contested metadata after limit people; ListSessions: not_incarnation after limit"},
 
 	{"the tenant may know the cluster's leader, and its own entry",
@@ -50,7 +50,7 @@ var decisions = []struct{ why, fields string }{
 	{"shows only how busy the cluster is", "BeatAnswer: links; Proposed: applied replication_nanos queued_nanos; QueryAnswer: index next_session; LockChanges: position missed applied since_unix_nanos; Position: index number; LockWaiter: arrival"},
 	{"about the tenant's own request or session",
 		"Down: beat proposed notice query; BeatAnswer: number; Proposed: id outcome result confirmed holds; Answered: seq result;" +
-			"Result: code detail attachment incarnation ttl_nanos standings answered renewed processes limit;" +
+			"Result: code detail attachment incarnation ttl_nanos standings answered renewed processes limit owner_busy;" +
 			"Standing: seq state lock token position revoked gone mode permit asked by reason; Notice: session attachment standing ended moved ending stirred;" +
 			"QueryAnswer: id ok detail stale sessions tenant refusal; SessionInfo: session attachment incarnation lease_on_exit processes"},
 	{"about a lock within the prefixes",

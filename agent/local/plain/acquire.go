@@ -3,6 +3,7 @@ package plain
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"time"
 
@@ -37,14 +38,23 @@ const (
 // id.
 type requestKey struct {
 	session fsm.ID
-	request string // the caller's request id
+	request string // the caller's request id; empty for a try
+}
+
+// acquireID is what the log knows of a caller's request id.
+type acquireID [command.AcquireIDBytes]byte
+
+func acquireIDOf(requestID string) acquireID {
+	sum := sha256.Sum256([]byte(requestID))
+	return acquireID(sum[:command.AcquireIDBytes])
 }
 
 // wait is one caller's acquire. Several waits share one waitName if a request is retried while its
 // first caller still waits.
 type wait struct {
 	key   requestKey
-	want  *command.PlainAcquire // what the caller asked for
+	id    acquireID
+	want  *command.PlainAcquire // what the caller asked for; without the request id for a try
 	terms *command.Terms
 	soon  chan struct{} // capacity 1; triggers an immediate resend
 
@@ -52,6 +62,8 @@ type wait struct {
 	// lock's queue. granted is true once the lock is granted with a wait's short lease; the agent
 	// then requests the caller's full TTL.
 	queues, granted bool
+	// behindOwner is true while the request waits outside the queue, for another acquire of its owner to end.
+	behindOwner bool
 	// answered is the send time of the latest answered request, and lease is the TTL in its answer.
 	// missed is true if the lock may have been granted and lost again without this agent noticing.
 	answered, lease time.Duration
@@ -65,23 +77,34 @@ type wait struct {
 
 type queuedKey struct{}
 
-// WhenQueued makes Acquire call f each time the leader says that the request is in its lock's queue.
+// WhenQueued makes Acquire call f each time the leader says that the request has to wait.
 func WhenQueued(ctx context.Context, f func()) context.Context {
 	return context.WithValue(ctx, queuedKey{}, f)
 }
 
-// Renews reports whether an acquire by owner would renew a hold that this agent knows.
-func (c *Client) Renews(lock, owner string) bool {
-	id := fsm.PlainID(owner, lock)
+// Repeated returns the token of the hold that this agent has granted to an acquire, or 0 if it knows none.
+func (c *Client) Repeated(lock, owner, requestID string) (token uint64) {
+	if requestID == "" {
+		return 0
+	}
+	session, id := fsm.PlainID(owner, lock), acquireIDOf(requestID)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	h, known := c.holds.held[id]
-	return known && h.deadline > c.cfg.Clock()
+	if h := c.holds.held[session]; h.acquire == id && h.deadline > c.cfg.Clock() {
+		return h.token
+	}
+	return 0
+}
+
+// Try is Acquire without a wait. It is never cancelled, because an earlier caller with its request id may rely on the hold.
+func (c *Client) Try(ctx context.Context, want *command.PlainAcquire, terms *command.Terms) (Reply, error) {
+	return c.runAcquire(ctx, ctx, want, terms, false)
 }
 
 // Acquire acquires a lock for a caller without a session (design section 6). With a request id, it
 // queues until the lock is granted or ctx ends. If ctx ends, it cancels the queue entry and returns
-// a *WaitOver. It resends the cancel until it is applied or the entry has certainly expired.
+// a *WaitOver. It resends the cancel until it is applied or the entry has certainly expired. While the
+// owner has another acquire of the lock, it waits outside the queue. Without a request id, it is a Try.
 //
 // The queue entry has a short lease (waitTTL), which Acquire renews. Once the lock is
 // granted, the Client requests the caller's full TTL, and answers only after that is committed.
@@ -98,10 +121,16 @@ func (c *Client) Acquire(ctx context.Context, want *command.PlainAcquire, terms 
 		inQueue, stop = context.WithTimeout(ctx, limit)
 		defer stop()
 	}
-	w := &wait{
-		key: requestKey{fsm.PlainID(want.Owner, want.Lock), want.RequestId}, want: want, terms: terms,
-		soon: make(chan struct{}, 1), asked: c.cfg.Clock(),
+	return c.runAcquire(ctx, inQueue, want, terms, want.RequestId != "")
+}
+
+func (c *Client) runAcquire(ctx, inQueue context.Context, want *command.PlainAcquire, terms *command.Terms, mayWait bool) (Reply, error) {
+	w := &wait{id: c.identify(want.RequestId), want: want, terms: terms, soon: make(chan struct{}, 1), asked: c.cfg.Clock()}
+	if !mayWait && want.RequestId != "" {
+		w.want = proto.CloneOf(want)
+		w.want.RequestId = ""
 	}
+	w.key = requestKey{fsm.PlainID(want.Owner, want.Lock), w.want.RequestId}
 	spans := c.spansBelow(ctx)
 	nameLock(spans, want)
 	w.timeline = c.beginTimeline(ctx, spans, w.asked)
@@ -129,24 +158,28 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 	}
 	for ; ; isNew = false {
 		ask := c.nextRequest(inQueue, w)
-		r, err := c.propose(spans.WaitContext(current()), &call{cmd: w.command(ask), isNew: isNew, ofWait: true, timeline: w.timeline})
+		asking := current()
+		if w.behindOwner {
+			asking = whole // like a first attempt: only its answer can show that nothing is left to cancel
+		}
+		r, err := c.propose(spans.WaitContext(asking), &call{cmd: w.command(ask), acquireID: w.id[:], isNew: isNew, ofWait: true, timeline: w.timeline})
 		if err == nil && r.Code == command.Code_CODE_RATE_LIMITED && (w.queues || w.granted) {
 			err = ErrQueueFull // the wait keeps its place
 		}
 		if err == nil {
 			c.noteLease(w, ask, r)
+			w.behindOwner = r.OwnerBusy && w.want.RequestId != ""
 		}
 		switch {
+		case err == nil && w.behindOwner:
+			w.missed = w.missed || w.granted
+			w.granted, w.lease = false, 0
+			c.noteWaiting(whole, w, spans, r)
 		case err == nil && w.granted && queues(r.Result):
 			c.startAgain(w, r)
 			continue
 		case err == nil && queues(r.Result):
-			w.queues = true
-			if queued, ok := whole.Value(queuedKey{}).(func()); ok {
-				queued()
-			}
-			c.measureQueued(spans.Context(), w)
-			c.noteQueued(w, spans, r)
+			c.noteWaiting(whole, w, spans, r)
 		case err == nil && c.endsSoon(r):
 			c.prepareRepeat(w)
 			w.granted, w.missed = w.want.RequestId != "", true
@@ -171,6 +204,16 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 			return Reply{}, c.giveUp(current(), w, err)
 		}
 	}
+}
+
+// noteWaiting notes the answer r, after which w waits for other callers.
+func (c *Client) noteWaiting(ctx context.Context, w *wait, spans *uplink.Spans, r Reply) {
+	w.queues = true
+	if queued, ok := ctx.Value(queuedKey{}).(func()); ok {
+		queued()
+	}
+	c.measureQueued(spans.Context(), w)
+	c.noteQueued(w, spans, r)
 }
 
 // defersMinimumTime reports whether the minimum hold time is requested only after the grant.
@@ -198,7 +241,7 @@ func take(ask *command.PlainAcquire, terms *command.Terms) *command.Command {
 }
 
 // beginWait registers a wait to receive the leader's notices, and assigns its id in the Raft log. isNew is
-// false if the acquire may renew a hold or a wait that this agent knows.
+// false if the acquire repeats one whose hold or wait this agent knows.
 func (c *Client) beginWait(w *wait) (isNew bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -208,8 +251,9 @@ func (c *Client) beginWait(w *wait) (isNew bool, err error) {
 	c.waits[w] = struct{}{}
 	c.waitsOf[w.key.session] = append(c.waitsOf[w.key.session], w)
 	c.nameWait(w)
-	renews := c.holds.held[w.key.session].deadline > w.asked || w.name != nil && w.name.sent
-	return !renews, nil
+	h := c.holds.held[w.key.session]
+	repeats := h.acquire == w.id && h.deadline > w.asked || w.name != nil && w.name.sent
+	return !repeats, nil
 }
 
 // prepareRepeat records that a wait's request was sent, and assigns a new waitName if the old one
@@ -217,7 +261,7 @@ func (c *Client) beginWait(w *wait) (isNew bool, err error) {
 func (c *Client) prepareRepeat(w *wait) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if w.name != nil {
+	if w.name != nil && !w.behindOwner {
 		w.name.sent = true
 	}
 	cause := explain.Commit
@@ -325,20 +369,28 @@ func (c *Client) endsSoon(r Reply) bool {
 // load is always retried.
 func (c *Client) pause(ctx context.Context, w *wait, refused bool) error {
 	var renew <-chan time.Time
-	end, ok := ctx.Deadline()
-	if refused || !ok || c.leaseLeft(w) < time.Until(end)+waitAhead/2 {
+	switch end, ok := ctx.Deadline(); {
+	case w.behindOwner && refused:
+		renew = time.After(waitAhead)
+	case w.behindOwner: // it has no lease, and the leader reports the end of the other acquire
+	case refused || !ok || c.leaseLeft(w) < time.Until(end)+waitAhead/2:
 		renew = time.After(max(w.lease/renewFraction, time.Millisecond))
 	}
+	var err error
 	select {
 	case <-w.soon:
 		return nil
 	case <-renew:
 		return nil
 	case <-c.gone:
-		return errors.Join(ErrUnknown, ErrClosed)
+		err = ErrClosed
 	case <-ctx.Done():
-		return errors.Join(ErrUnknown, ctx.Err())
+		err = ctx.Err()
 	}
+	if w.behindOwner {
+		return err // the cluster does not have the request
+	}
+	return errors.Join(ErrUnknown, err)
 }
 
 // askSoon makes a wait resend its acquire at once.

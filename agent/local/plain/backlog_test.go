@@ -34,12 +34,16 @@ func (s *cluster) fillWindow(n int) []*linkpb.Propose {
 	return s.proposals()
 }
 
-func TestAnAcquireByTheHolderPassesTheBacklog(t *testing.T) {
+func TestARepeatByTheHolderPassesTheBacklog(t *testing.T) {
 	withCluster(t, func(t *testing.T, s *cluster) {
-		s.try(t.Context(), "mine")
+		try := func(id string) {
+			_, _ = s.c.Try(t.Context(), &command.PlainAcquire{Owner: "o", Lock: "mine", RequestId: id, TtlNanos: uint64(time.Minute), Identity: "uid:1"}, nil)
+		}
+		go try("r")
 		s.grant(s.proposal())
 		s.fillWindow(1)
-		s.try(t.Context(), "mine")
+		go try("r")
+		go try("another")
 		if p := s.proposal(); p.Command.GetPlainAcquire().Lock != "mine" {
 			t.Errorf("proposed %v", p)
 		}

@@ -19,6 +19,7 @@ type WaitOver struct {
 	// Waited is true if the request was queued because somebody else held the lock.
 	Waited bool
 	missed bool
+	absent bool // the request has only waited behind its owner, so the cluster never had it
 	cause  error
 	cancel *cancel // nil: there was nothing to cancel, or another caller needs the request too
 }
@@ -34,7 +35,7 @@ func (w *WaitOver) Unwrap() error { return w.cause }
 // knew the request.
 func (w *WaitOver) Cancelled(ctx context.Context) bool {
 	if w.cancel == nil {
-		return false
+		return w.absent
 	}
 	select {
 	case <-w.cancel.done:
@@ -47,7 +48,7 @@ func (w *WaitOver) Cancelled(ctx context.Context) bool {
 // Granted reports whether the request may have held the lock unnoticed: either it was granted just
 // before the cancel was applied, or an earlier grant may have expired before this agent learned of
 // it. Call Granted only after Cancelled has returned true.
-func (w *WaitOver) Granted() bool { return w.cancel.granted || w.missed }
+func (w *WaitOver) Granted() bool { return w.cancel != nil && w.cancel.granted || w.missed }
 
 // cancel is an unanswered cancel of a wait.
 type cancel struct {
@@ -82,6 +83,7 @@ func (c *Client) giveUp(ctx context.Context, w *wait, err error) error {
 	over := &WaitOver{Waited: w.queues, missed: w.missed || c.leaseMayBeOver(w), cause: err}
 	others := n.callers > 0 || // other callers still wait
 		n.told // another caller was granted the lock
+	over.absent = w.behindOwner && !n.sent && !others
 	if n.sent && !others {
 		over.cancel = c.cancelWait(w)
 	}

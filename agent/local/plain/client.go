@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -45,6 +46,8 @@ type Config struct {
 // Client sends the requests of one agent that belong to no session.
 type Client struct {
 	cfg Config
+	// lastUnnamed counts the acquires without a request id.
+	lastUnnamed atomic.Uint64
 
 	mu    sync.Mutex               // guards all below
 	up    *uplink.Requests[*call]  // nil: there is no link

@@ -41,9 +41,12 @@ func (c *Client) beginTimeline(ctx context.Context, spans *uplink.Spans, now tim
 	return t
 }
 
-// noteQueued notes the answer r, which says that w is in the lock's queue.
+// noteQueued notes the answer r, which says that w waits. Outside the queue, its position is 0.
 func (c *Client) noteQueued(w *wait, spans *uplink.Spans, r Reply) {
-	position, mode := r.Standings[0].Position, uplink.ModeName(w.terms.GetMode())
+	position, mode := uint64(0), uplink.ModeName(w.terms.GetMode())
+	if !w.behindOwner {
+		position = r.Standings[0].Position
+	}
 	spans.SetHolder(r.whole)
 	spans.Waiting(w.want.Lock, position, mode)
 	c.mu.Lock()

@@ -31,6 +31,7 @@ type hold struct {
 	lock       string
 	owner      string
 	token      uint64
+	acquire    acquireID // zero if the hold was only renewed here
 	deadline   time.Duration
 	ttl        time.Duration
 	granted    time.Duration // 0: granted elsewhere, or before this agent's start
@@ -52,7 +53,7 @@ func (t *holdTable) put(id fsm.ID, x hold, now time.Duration) {
 	}
 	x.seen = now
 	if old, have := t.held[id]; have && old.token == x.token {
-		x.seen = old.seen
+		x.seen, x.acquire = old.seen, cmp.Or(x.acquire, old.acquire)
 	} else if have {
 		t.end(old, now)
 	}
@@ -149,7 +150,7 @@ func (c *Client) measureQueued(ctx context.Context, w *wait) {
 	}
 }
 
-// measureAcquire measures the outcome of an acquire. If the owner held the lock already, it
+// measureAcquire measures the outcome of an acquire. A repeat of one that was granted
 // counts as a renewal.
 func (c *Client) measureAcquire(ctx context.Context, w *wait, r Reply, err error) {
 	if st := r.GetStandings(); len(st) == 1 && st[0].Revoked {
@@ -163,7 +164,7 @@ func (c *Client) measureAcquire(ctx context.Context, w *wait, r Reply, err error
 	defer c.mu.Unlock()
 	now := c.cfg.Clock()
 	c.endTimeline(ctx, w, r, outcome, now)
-	if outcome == measure.Granted && !c.noteHold(ctx, w.want, r, now) {
+	if outcome == measure.Granted && !c.noteHold(ctx, w, r, now) {
 		c.cfg.Metrics.Renewed(1)
 		return
 	}
@@ -198,13 +199,13 @@ func outcomeOf(ctx context.Context, r Reply, err error) string {
 // noteHold stores a hold, and reports whether it is new. After a retry, an unknown hold counts as
 // new even if the answer says "renewed": an earlier attempt may have got the lock and lost its
 // answer.
-func (c *Client) noteHold(ctx context.Context, want *command.PlainAcquire, r Reply, now time.Duration) (isNew bool) {
-	id, token := fsm.PlainID(want.Owner, want.Lock), r.Standings[0].Token
+func (c *Client) noteHold(ctx context.Context, w *wait, r Reply, now time.Duration) (isNew bool) {
+	want, id, token := w.want, w.key.session, r.Standings[0].Token
 	known, have := c.holds.held[id]
 	have = have && known.token == token
 	x := hold{
 		lock: want.Lock, owner: want.Owner, token: token, deadline: lease.HolderDeadline(r.Sent, time.Duration(r.TtlNanos)), caller: c.caller(ctx),
-		applied: r.whole.GetApplied(), ttl: time.Duration(r.TtlNanos),
+		applied: r.whole.GetApplied(), ttl: time.Duration(r.TtlNanos), acquire: w.id,
 	}
 	isNew = !have && (!r.Renewed || r.Repeated)
 	switch {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// waitName is the request id of a plain wait in the Raft log. The agent generates it; the caller's
-// own request id never enters the log. Concurrent callers with the same request id share one name.
+// waitName is the request id of a plain wait in the Raft log. The agent generates it, because
+// the acquire's id is the same at all agents. Concurrent callers with the same request id share one name.
 //
 // A hold lists the waitNames of all requests that were granted it. A cancel removes one name, and
 // the hold ends when none is left. A cancel therefore cannot take the lock from a caller that was
@@ -24,6 +24,14 @@ type waitName struct {
 	toldAt  uint64        // the leader's applied index at that grant
 	ttl     time.Duration // the longest lease requested with this id
 	cancel  *cancel       // in flight; nil: none
+}
+
+// identify returns the id of an acquire. Without a request id, no other acquire has the same.
+func (c *Client) identify(requestID string) acquireID {
+	if requestID == "" { // callers' ids have no control characters
+		requestID = fmt.Sprintf("\x00%x.%d", c.cfg.Incarnation, c.lastUnnamed.Add(1))
+	}
+	return acquireIDOf(requestID)
 }
 
 // nameWait assigns w a waitName if it has none, or if its name's grant was already reported. It

@@ -1,9 +1,10 @@
 package plain
 
-// A second acquire by a lock's owner returns the same token, so a token does not keep a late release
-// from ending a hold that was promised after its caller gave up. Each release therefore carries a log
-// index from before its caller gave up, and the leader refuses it if the owner has taken or renewed
-// the lock since (design section 6).
+// A late release must not end a hold that was promised after its caller gave up. The token of an
+// exclusive hold or a permit rules that out. But a release may have no token, all who share a lock have the
+// same, and before cluster version 5 an owner's second acquire gets the first one's. So each release carries
+// a log index from before its caller gave up. Unless the token is enough, the leader refuses the release if
+// the owner has taken or renewed the lock since (design section 6).
 
 import (
 	"context"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link"
 )
 
 // ErrAbandoned means that a release was dropped, because its caller has gone and may have taken the
@@ -56,7 +58,9 @@ func (c *Client) stampRelease(x *call) bool {
 		}
 		return true
 	case x.delivery.MaybeApplied(), after <= c.appliedBeforeLink:
-		return false // a new leader does not know what was renewed before its time
+		// A new leader does not know what was renewed before its time, so only the token can decide.
+		x.unsure = true
+		return !x.by.NoToken && c.up.Version >= link.VersionReleaseByToken
 	case x.by.NoToken && !c.heldBefore(x.cmd.GetPlainRelease(), after):
 		return false // the token may be that of the owner's next grant
 	}

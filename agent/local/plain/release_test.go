@@ -6,7 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/local/uplink"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -71,6 +73,31 @@ func TestReleaseOfACallerThatHasGone(t *testing.T) {
 				}
 				s.wantAbandoned(failed)
 			})
+		})
+	}
+}
+
+// A leader that can judge by the token gets the release in any case, and is told that its index proves nothing.
+func TestReleaseWithATokenOutlastsItsCaller(t *testing.T) {
+	for _, noToken := range []bool{false, true} {
+		withCluster(t, func(t *testing.T, s *cluster) {
+			var gone atomic.Bool
+			failed := s.releases(5, Releaser{NoToken: noToken, Departure: func() (uint64, bool) { return 1, gone.Load() }})
+			if p := s.proposal(); p.Unsure || p.ByToken == noToken {
+				t.Errorf("first sent %v", p)
+			}
+			gone.Store(true)
+			s.link = &wire{}
+			s.c.LinkUp(&uplink.Link{Sender: s.link, Version: link.VersionReleaseByToken})
+			if noToken {
+				s.wantAbandoned(failed)
+				return
+			}
+			p := s.proposal()
+			s.applied(p, &command.Result{})
+			if err := <-failed; err != nil || !p.Unsure || !p.ByToken {
+				t.Errorf("got %v after sending %v", err, p)
+			}
 		})
 	}
 }

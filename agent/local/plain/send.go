@@ -80,9 +80,10 @@ func (c *Client) send(x *call) {
 	if !x.delivery.Repeated() {
 		x.first = now
 	}
-	p := &linkpb.Propose{Command: x.cmd, Trace: x.spans.Sent(c.up.Link)}
+	p := &linkpb.Propose{Command: x.cmd, AcquireId: x.acquireID, Trace: x.spans.Sent(c.up.Link)}
 	if x.cmd.GetPlainRelease() != nil {
 		p.Since, p.Again = proto.Uint64(x.since), x.delivery.Repeated()
+		p.ByToken, p.Unsure = !x.by.NoToken, x.unsure
 	}
 	if id := c.up.Propose(p, x); x.isNew {
 		c.pacer.Sent(id, now)

@@ -80,7 +80,7 @@ func (s *search) serveLink(ctx context.Context, to target) error {
 			}
 		})
 	}
-	s.cfg.Parts.LinkUp(&uplink.Link{Sender: out, LeaderID: welcome.ServerId, Hops: hops})
+	s.cfg.Parts.LinkUp(&uplink.Link{Sender: out, LeaderID: welcome.ServerId, Hops: hops, Version: welcome.Version})
 	s.receive(conn, out, leader)
 	s.cfg.Parts.LinkDown()
 	if ctx.Err() == nil {

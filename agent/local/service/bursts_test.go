@@ -223,12 +223,16 @@ func TestBurstBesideWaits(t *testing.T) {
 
 func TestOthersOvertakeABurst(t *testing.T) {
 	withBusyHost(t, limit.ConcurrentDefault, func(t *testing.T, h *busyHost) {
-		if err := burstCalls["acquire"](h.api, t.Context(), "kept"); err != nil {
+		acquire := func() error {
+			_, err := h.api.Acquire(t.Context(), &api.AcquireRequest{Lock: "kept", RequestId: "r"})
+			return err
+		}
+		if err := acquire(); err != nil {
 			t.Fatal(err)
 		}
 		h.burst("acquire", 3000)
-		if began := time.Now(); burstCalls["acquire"](h.api, t.Context(), "kept") != nil || time.Since(began) > time.Second {
-			t.Errorf("the holder's acquire failed or was late, after %v", time.Since(began))
+		if began := time.Now(); acquire() != nil || time.Since(began) > time.Second {
+			t.Errorf("the holder's repeat failed or was late, after %v", time.Since(began))
 		}
 		for call, connection := range map[string]any{"renew": nil, "release": nil, "check": "another"} {
 			ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), connectionKey{}, connection), time.Second)

@@ -2,6 +2,8 @@ package service
 
 import (
 	"context"
+	"errors"
+	"sync"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/plain"
@@ -31,10 +33,76 @@ func (s *API) releaser(request context.Context, q *api.ReleaseRequest) (context.
 	return lingering, func() { stop(); end() }, by
 }
 
+// hasGone reports whether the caller of a release has left without its answer.
+func hasGone(request context.Context, by plain.Releaser) bool {
+	if by.Departure == nil {
+		return errors.Is(request.Err(), context.Canceled)
+	}
+	_, gone := by.Departure()
+	return gone
+}
+
+// orphansMax limits the releases that go on without a caller. It leaves half of package plain's
+// limit for releases and renewals to callers that wait.
+const orphansMax = 4096
+
+// orphans has the releases that go on without a caller.
+type orphans struct {
+	mu  sync.Mutex // guards all
+	all map[orphan]struct{}
+}
+
+type orphan struct {
+	lock, owner string
+	token       uint64
+}
+
+// add reports whether x is new, and whether there is room for it. If both are true, it adds x.
+func (o *orphans) add(x orphan) (isNew, fits bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if _, have := o.all[x]; have || len(o.all) >= orphansMax {
+		return !have, false
+	}
+	if o.all == nil {
+		o.all = map[orphan]struct{}{}
+	}
+	o.all[x] = struct{}{}
+	return true, true
+}
+
+func (o *orphans) remove(x orphan) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	delete(o.all, x)
+}
+
+// finishRelease goes on with a release that names a token and has lost its caller, until a leader answers or the
+// agent stops.
+func (s *API) finishRelease(request context.Context, q *api.ReleaseRequest) {
+	x := orphan{q.Lock, q.Owner, q.Token}
+	if isNew, fits := s.orphans.add(x); !fits {
+		if isNew {
+			s.logAbandoned(q.Lock, q.Owner)
+		}
+		return
+	}
+	s.serving.Go(func() {
+		defer s.orphans.remove(x)
+		by := plain.Releaser{Departure: func() (uint64, bool) { return 0, true }}
+		for again := true; again; {
+			ctx, cancel := bounded(context.WithoutCancel(request))
+			_, err := s.release(ctx, q, by)
+			again = err != nil && ctx.Err() != nil
+			cancel()
+		}
+	})
+}
+
 // logAbandoned explains a lock that stays taken, since the caller of its release gets no answer.
-func (s *API) logAbandoned(q *api.ReleaseRequest) {
-	if suppressed, ok := s.abandoned.Count(q.Lock); ok {
-		s.log.Warn("dropped a release whose caller has gone, because the owner may have taken the lock again; callers should wait for the answer",
-			"lock", q.Lock, "owner", q.Owner, "suppressed", suppressed)
+func (s *API) logAbandoned(lock, owner string) {
+	if suppressed, ok := s.abandoned.Count(lock); ok {
+		s.log.Warn("dropped a release whose caller has gone, because the owner may have taken the lock again; callers should send the token, and wait for the answer",
+			"lock", lock, "owner", owner, "suppressed", suppressed)
 	}
 }

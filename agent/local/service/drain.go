@@ -91,8 +91,9 @@ func (d *Admin) cancelDrain(ctx context.Context) {
 }
 
 // admitAcquire refuses new acquires while this agent is being drained. An acquire by the current
-// owner is a renewal, and stays allowed. settled is nil unless the drain spares the caller: see SparePlain.
-func (s *API) admitAcquire(ctx context.Context, q *api.AcquireRequest) (settled func(), err error) {
+// owner may be a repeat, and stays allowed unless it could wait for a new hold.
+// settled is nil unless the drain spares the caller: see SparePlain.
+func (s *API) admitAcquire(ctx context.Context, q *api.AcquireRequest, repeated bool) (settled func(), err error) {
 	if _, drained := s.a.Sessions().Draining(); !drained || command.ValidName(q.Lock) != "" {
 		return nil, nil
 	}
@@ -103,7 +104,7 @@ func (s *API) admitAcquire(ctx context.Context, q *api.AcquireRequest) (settled 
 	switch {
 	case err != nil:
 		return nil, err
-	case plainHold(r.Lock, q.Owner) == nil:
+	case plainHold(r.Lock, q.Owner) == nil, q.GetWaitNanos() > 0 && !repeated:
 		return nil, s.refusal(session.ErrDrained, changes)
 	}
 	return nil, nil

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/agent/local/policy"
@@ -37,10 +40,13 @@ const (
 	// applied. Only then does it know whether the request had any effect.
 	plainCancelTimeout = 5 * time.Second
 	requestIDBytes     = 16
+	// An owner that the agent makes has this prefix, and so many bytes of a hash.
+	madeOwnerPrefix = "auto-"
+	madeOwnerBytes  = 12
 )
 
-// Acquire takes a lock for a caller without a session. If the owner holds the lock
-// already, Acquire renews it.
+// Acquire takes a lock for a caller without a session. A repeat with the same request id gets the
+// same hold.
 func (s *API) Acquire(ctx context.Context, q *api.AcquireRequest) (*api.AcquireResponse, error) {
 	return s.acquire(ctx, q, nil)
 }
@@ -60,10 +66,16 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 	if err != nil {
 		return nil, err
 	}
+	if q, err = s.completed(q); err != nil {
+		return nil, err
+	}
 	ctx = plain.WithArrival(ctx, time.Now())
-	leave, lasts, err := s.enterWait(ctx, demand{lock: q.Lock, places: 1, renews: s.a.Plain().Renews(q.Lock, q.Owner)}, changes)
+	repeated := s.a.Plain().Repeated(q.Lock, q.Owner, q.RequestId)
+	leave, lasts, err := s.enterWait(ctx, demand{lock: q.Lock, places: 1, renews: repeated != 0}, changes)
 	if err != nil {
-		s.a.Plain().ExplainRefusedRenewal(q.Lock, q.Owner, 0) // an acquire by the holder is a renewal
+		if repeated != 0 {
+			s.a.Plain().ExplainRefusedRenewal(q.Lock, q.Owner, repeated)
+		}
 		outcome := s.outcomeOfEnter(ctx, err)
 		s.cfg.Metrics.Acquired(outcome)
 		if outcome != measure.Refused {
@@ -72,9 +84,8 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 		return nil, err
 	}
 	defer leave()
-	settled, err := s.admitAcquire(ctx, q)
+	settled, err := s.admitAcquire(ctx, q, repeated != 0)
 	if err != nil {
-		s.a.Plain().ExplainRefusedRenewal(q.Lock, q.Owner, 0)
 		s.cfg.Metrics.Acquired(measure.Refused)
 		return nil, err
 	}
@@ -83,13 +94,9 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 		defer settled()
 		queued = func() { lasts(); settled() }
 	}
-	ask, err := s.plainAsk(q, identity)
-	if err != nil {
-		return nil, err
-	}
-	claim, renewed, err := s.claim(ctx, q, terms)
-	if renewed != nil || err != nil {
-		return renewed, err
+	claim, again, err := s.claim(ctx, q, terms, repeated)
+	if again != nil || err != nil {
+		return again, err
 	}
 	wait := time.Duration(min(q.GetWaitNanos(), uint64(plainWaitMax)))
 	request := ctx
@@ -109,7 +116,7 @@ func (s *API) acquire(ctx context.Context, q *api.AcquireRequest, terms *command
 		}).Stop()
 		s.stopWhenDenied(waiting, q.Lock, stopWaiting)
 	}
-	l, err := s.take(plain.WhenQueued(waiting, queued), ask, terms, wait)
+	l, err := s.take(plain.WhenQueued(waiting, queued), s.plainAsk(q, identity), terms, wait)
 	if err != nil {
 		claim.End()
 		return nil, asTimeout(request, s.waitOver(ctx, q, err))
@@ -129,15 +136,39 @@ func (s *API) outcomeOfEnter(ctx context.Context, err error) string {
 	return measure.Failed
 }
 
+// completed returns an acquire with the names that its caller has left out. A wait needs a request id, and
+// an owner is made from it, so that a repeat has the same owner at every agent.
+func (s *API) completed(q *api.AcquireRequest) (*api.AcquireRequest, error) {
+	if complaint := command.ValidRequestID(q.RequestId); complaint != "" {
+		return nil, refused(api.Reason_REASON_INVALID, complaint)
+	}
+	if q.Owner != "" && (q.RequestId != "" || q.GetWaitNanos() == 0) {
+		return q, nil
+	}
+	q = proto.CloneOf(q)
+	if q.RequestId == "" {
+		var b [requestIDBytes]byte
+		s.drawing.Lock()
+		_, err := io.ReadFull(s.cfg.Rand, b[:])
+		s.drawing.Unlock()
+		if err != nil {
+			return nil, s.refusal(fmt.Errorf("generate a random request id: %w", err), reads)
+		}
+		q.RequestId = hex.EncodeToString(b[:])
+	}
+	if q.Owner == "" {
+		sum := sha256.Sum256([]byte("owner\x00" + q.RequestId)) // owners are public, and the id would get a reader the hold
+		q.Owner = madeOwnerPrefix + hex.EncodeToString(sum[:madeOwnerBytes])
+	}
+	return q, nil
+}
+
 // plainAsk builds the command for an acquire. It raises a wait's TTL to plainWaitTTLMin, but leaves
 // an invalid TTL unchanged, so that validation rejects it.
-//
-// A waiting acquire needs a request id, so a random one is generated if the caller gave none. A
-// non-waiting acquire never gets one: a cancel with that id could end a hold that the caller
-// already relies on.
-func (s *API) plainAsk(q *api.AcquireRequest, identity string) (*command.PlainAcquire, error) {
+func (s *API) plainAsk(q *api.AcquireRequest, identity string) *command.PlainAcquire {
 	a := &command.PlainAcquire{
-		Lock: q.Lock, Owner: q.Owner, TtlNanos: uint64(plainTTL), Priority: q.Priority, Identity: s.a.Sessions().IdentityInLog(identity),
+		Lock: q.Lock, Owner: q.Owner, RequestId: q.RequestId, TtlNanos: uint64(plainTTL), Priority: q.Priority,
+		Identity: s.a.Sessions().IdentityInLog(identity),
 	}
 	if q.TtlNanos != nil {
 		a.TtlNanos = *q.TtlNanos
@@ -146,30 +177,21 @@ func (s *API) plainAsk(q *api.AcquireRequest, identity string) (*command.PlainAc
 		a.Metadata = append(a.Metadata, &command.Pair{Key: k, Value: v})
 	}
 	slices.SortFunc(a.Metadata, func(x, y *command.Pair) int { return cmp.Compare(x.Key, y.Key) })
-	if q.GetWaitNanos() == 0 {
-		return a, nil
-	}
-	if a.TtlNanos >= command.TTLNanosMin {
+	if q.GetWaitNanos() > 0 && a.TtlNanos >= command.TTLNanosMin {
 		a.TtlNanos = max(a.TtlNanos, uint64(plainWaitTTLMin))
 	}
-	a.RequestId = q.RequestId
-	if a.RequestId == "" {
-		var b [requestIDBytes]byte
-		s.drawing.Lock()
-		_, err := io.ReadFull(s.cfg.Rand, b[:])
-		s.drawing.Unlock()
-		if err != nil {
-			return nil, s.refusal(fmt.Errorf("generate a random request id: %w", err), reads)
-		}
-		a.RequestId = hex.EncodeToString(b[:])
-	}
-	return a, nil
+	return a
 }
 
 // take acquires the lock and returns the hold or a gRPC error. It passes a *plain.WaitOver through
 // unchanged, for waitOver.
-func (s *API) take(ctx context.Context, a *command.PlainAcquire, terms *command.Terms, wait time.Duration) (*api.PlainLock, error) {
-	r, err := s.a.Plain().Acquire(ctx, a, terms, wait)
+func (s *API) take(ctx context.Context, a *command.PlainAcquire, terms *command.Terms, wait time.Duration) (_ *api.PlainLock, err error) {
+	var r plain.Reply
+	if wait > 0 {
+		r, err = s.a.Plain().Acquire(ctx, a, terms, wait)
+	} else {
+		r, err = s.a.Plain().Try(ctx, a, terms)
+	}
 	var over *plain.WaitOver
 	switch {
 	case errors.As(err, &over):
@@ -230,20 +252,13 @@ func (s *API) Renew(ctx context.Context, q *api.RenewRequest) (*api.RenewRespons
 	defer s.pace(ctx, s.gatesOf(identity).renewals, q.Lock)()
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	token, err := s.tokenFor(ctx, q.Lock, q.Owner, q.Token)
+	owner, token, err := s.holdNamed(ctx, q.Lock, q.Owner, q.Token)
 	if err != nil {
 		return nil, err
 	}
-	c := &command.PlainRenew{Lock: q.Lock, Owner: q.Owner, Token: token, TtlNanos: command.TTLNanosMin}
+	c := &command.PlainRenew{Lock: q.Lock, Owner: owner, Token: token, TtlNanos: command.TTLNanosMin}
 	if q.TtlNanos != nil {
 		c.TtlNanos = *q.TtlNanos // a shorter TTL than the present one changes nothing
-	}
-	if token == 0 {
-		held, err := s.heldAs(ctx, q.Lock, q.Owner)
-		if err != nil {
-			return nil, err
-		}
-		c.Token = held.Token
 	}
 	for {
 		r, err := s.a.Plain().Propose(ctx, &command.Command{Kind: &command.Command_PlainRenew{PlainRenew: c}})
@@ -253,7 +268,7 @@ func (s *API) Renew(ctx context.Context, q *api.RenewRequest) (*api.RenewRespons
 		if no := answered(q.Lock, r.Result); no != nil {
 			return nil, no
 		}
-		if l := s.plainLock(q.Lock, q.Owner, r); s.ahead(l) {
+		if l := s.plainLock(q.Lock, owner, r); s.ahead(l) {
 			s.keep(ctx, nil, l)
 			return &api.RenewResponse{Lock: l}, nil
 		}
@@ -267,35 +282,83 @@ func (s *API) Release(ctx context.Context, q *api.ReleaseRequest) (*api.ReleaseR
 		return nil, err
 	}
 	defer s.pace(ctx, s.gatesOf(identity).releases, q.Lock)()
-	ctx, cancel, by := s.releaser(ctx, q)
+	lingering, cancel, by := s.releaser(ctx, q)
 	defer cancel()
-	token, err := s.tokenFor(ctx, q.Lock, q.Owner, q.Token)
+	out, err := s.release(lingering, q, by)
+	if err != nil && lingering.Err() != nil && q.Token != 0 && hasGone(ctx, by) {
+		s.finishRelease(ctx, q)
+	}
+	return out, err
+}
+
+func (s *API) release(ctx context.Context, q *api.ReleaseRequest, by plain.Releaser) (*api.ReleaseResponse, error) {
+	owner, token, err := s.holdNamed(ctx, q.Lock, q.Owner, q.Token)
 	if err != nil {
 		return nil, err
 	}
-	out := &api.PlainLock{Lock: q.Lock, Owner: q.Owner, Token: token}
-	if token == 0 {
-		held, err := s.heldAs(ctx, q.Lock, q.Owner)
-		if err != nil {
-			return nil, err
-		}
-		out.Token = held.Token
-	}
-	r, err := s.a.Plain().Release(ctx, &command.PlainRelease{Lock: q.Lock, Owner: q.Owner, Token: out.Token}, by)
+	r, err := s.a.Plain().Release(ctx, &command.PlainRelease{Lock: q.Lock, Owner: owner, Token: token}, by)
 	if errors.Is(err, plain.ErrAbandoned) {
-		s.logAbandoned(q)
+		s.logAbandoned(q.Lock, owner)
 	}
 	if err != nil {
 		return nil, s.refusal(err, changes)
 	}
-	out.TtlNanos = max(out.TtlNanos, r.TtlNanos)
 	if !r.Released() {
 		return nil, answered(q.Lock, r.Result)
 	}
 	if s.cfg.Policy != nil {
-		s.cfg.Policy.Release(q.Lock, q.Owner, out.Token)
+		s.cfg.Policy.Release(q.Lock, owner, token)
 	}
-	return &api.ReleaseResponse{Lock: out}, nil
+	return &api.ReleaseResponse{Lock: &api.PlainLock{Lock: q.Lock, Owner: owner, Token: token, TtlNanos: r.TtlNanos}}, nil
+}
+
+// holdNamed authorizes a renewal or release, and looks up the owner or the token if its caller has left one out.
+func (s *API) holdNamed(ctx context.Context, lock, owner string, token uint64) (_ string, _ uint64, err error) {
+	if owner == "" {
+		if owner, err = s.ownerOf(ctx, lock, token); err != nil {
+			return "", 0, err
+		}
+	}
+	if token, err = s.tokenFor(ctx, lock, owner, token); err != nil || token != 0 {
+		return owner, token, err
+	}
+	held, err := s.heldAs(ctx, lock, owner)
+	return owner, held.GetToken(), err
+}
+
+// ownerOf looks up the owner of the exclusive plain hold or the plain permit that has a token.
+func (s *API) ownerOf(ctx context.Context, lock string, token uint64) (string, error) {
+	if complaint := command.ValidName(lock); complaint != "" {
+		return "", refused(api.Reason_REASON_INVALID, complaint)
+	}
+	if token == 0 {
+		return "", refused(api.Reason_REASON_INVALID, "the token (in JSON: version) or the owner must be given")
+	}
+	r, err := s.query(ctx, &linkpb.Query{Upkeep: true, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: lock, Brief: true, Token: token}}})
+	if err != nil {
+		return "", err
+	}
+	var held *command.Holder
+	if len(r.Locks) > 0 {
+		held = r.Locks[0].Holder
+	}
+	shown := apiHolder(lock, held)
+	switch {
+	case len(held.GetSession()) == 0:
+		err = refusedFor(api.Reason_REASON_NOT_HELD, "nobody holds the lock", nil)
+	case held.Token != token:
+		err = refusedFor(api.Reason_REASON_STALE_TOKEN, "the lock is held with a different token", nil)
+	case held.Mode == command.Mode_MODE_SHARED:
+		err = refused(api.Reason_REASON_INVALID, "owner: must be given for a shared lock, because all its holders have the same token")
+	case len(shown.Session) > 0:
+		err = refusedFor(api.Reason_REASON_NOT_OWNER, "a session holds the lock, and only its process can renew or release it", shown)
+	default:
+		return held.Owner, nil
+	}
+	if s.mayNot(ctx, policy.Take, lock) != "" {
+		return "", notOwnHold() // the reason would tell a stranger about the lock
+	}
+	return "", err
 }
 
 // heldAs looks up owner's plain hold before a release or renewal, and returns a refusal if there is
@@ -336,8 +399,7 @@ func plainHold(l *api.LockInfo, owner string) *api.Holder {
 }
 
 // plainLock describes a hold to the caller. It computes the holder deadline from the TTL in force,
-// which the leader uses too. That TTL may be longer than requested, because another process may use
-// the same owner name.
+// which the leader uses too. That TTL may be longer than requested, because it never falls.
 func (s *API) plainLock(lock, owner string, r plain.Reply) *api.PlainLock {
 	l := &api.PlainLock{
 		Lock: lock, Owner: owner, Token: r.Standings[0].Token, TtlNanos: r.TtlNanos,

@@ -77,10 +77,10 @@ func (s *API) admitRead(ctx context.Context, lock string) error {
 	return s.authorize(ctx, policy.Read, lock)
 }
 
-// claim checks an acquire against the policy, and charges it to the caller's quotas. If the policy
-// refuses it, but the owner already holds the lock in the same mode, the acquire is a renewal.
-// Renewals are always allowed, so claim renews the hold and returns the response.
-func (s *API) claim(ctx context.Context, q *api.AcquireRequest, terms *command.Terms) (*policy.Claim, *api.AcquireResponse, error) {
+// claim checks an acquire against the policy, and charges it to the caller's quotas. repeated is the token of the
+// hold that this acquire has got already, or 0. That hold counts against the quotas itself, so if the policy refuses
+// the repeat, claim renews the hold and returns the response.
+func (s *API) claim(ctx context.Context, q *api.AcquireRequest, terms *command.Terms, repeated uint64) (*policy.Claim, *api.AcquireResponse, error) {
 	if s.cfg.Policy == nil || command.ValidName(q.Lock) != "" {
 		return nil, nil, nil
 	}
@@ -93,18 +93,19 @@ func (s *API) claim(ctx context.Context, q *api.AcquireRequest, terms *command.T
 	} else {
 		return claim, nil, nil
 	}
-	switch r, err := s.Renew(ctx, &api.RenewRequest{Lock: q.Lock, Owner: q.Owner, TtlNanos: q.TtlNanos}); {
-	case err == nil && r.Lock.Mode == api.Mode(terms.GetMode()):
-		return nil, &api.AcquireResponse{Lock: r.Lock}, nil
-	case err == nil, isFor(err, api.Reason_REASON_NOT_HELD), isFor(err, api.Reason_REASON_NOT_OWNER):
-		s.cfg.Metrics.Acquired(measure.Refused)
-		if isFor(no, api.Reason_REASON_DENIED) { // only now is it certain that this is no renewal
-			s.cfg.Policy.LogDenial(ctx, policy.Take, q.Lock)
+	if repeated != 0 {
+		switch r, err := s.Renew(ctx, &api.RenewRequest{Lock: q.Lock, Owner: q.Owner, Token: repeated, TtlNanos: q.TtlNanos}); {
+		case err == nil && r.Lock.Mode == api.Mode(terms.GetMode()):
+			return nil, &api.AcquireResponse{Lock: r.Lock}, nil
+		case err != nil && !isFor(err, api.Reason_REASON_NOT_HELD) && !isFor(err, api.Reason_REASON_NOT_OWNER) && !isFor(err, api.Reason_REASON_STALE_TOKEN):
+			return nil, nil, err
 		}
-		return nil, nil, no
-	default:
-		return nil, nil, err
 	}
+	s.cfg.Metrics.Acquired(measure.Refused)
+	if isFor(no, api.Reason_REASON_DENIED) {
+		s.cfg.Policy.LogDenial(ctx, policy.Take, q.Lock)
+	}
+	return nil, nil, no
 }
 
 // count charges an acquire to the caller's rate and lock quotas. If a lock quota is exhausted, it
@@ -160,7 +161,7 @@ func (s *API) stopWhenDenied(ctx context.Context, lock string, stop func()) {
 // tokenFor authorizes a renewal or release of a plain hold, and returns the token to use. 0 means
 // the owner's current token.
 //
-// A caller who may take the lock may use any owner name, because processes can share one. Other
+// A caller who may take the lock may use any owner name, because another process may finish the work. Other
 // callers are limited to holds that their own user acquired, so that guessing an owner name cannot
 // release somebody else's lock.
 func (s *API) tokenFor(ctx context.Context, lock, owner string, given uint64) (uint64, error) {
@@ -169,9 +170,13 @@ func (s *API) tokenFor(ctx context.Context, lock, owner string, given uint64) (u
 	}
 	token, err := s.ownToken(ctx, lock, owner)
 	if err == nil && token == 0 {
-		err = refusedFor(api.Reason_REASON_NOT_HELD, "this user does not hold the lock under the given owner name", nil)
+		err = notOwnHold()
 	}
 	return cmp.Or(given, token), err
+}
+
+func notOwnHold() error {
+	return refusedFor(api.Reason_REASON_NOT_HELD, "this user does not hold the lock under the given owner name or token", nil)
 }
 
 // ownToken returns the token of a plain hold if the caller's user acquired it, and otherwise 0.

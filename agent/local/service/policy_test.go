@@ -39,9 +39,8 @@ func (a *sharing) Send(f *link.Up) {
 	go a.client.Receive([]*link.Down{answer})
 }
 
-// If a quota refuses an acquire, but the owner has the lock already, the acquire renews it. An owner that
-// shares the lock does not have it alone.
-func TestRefusedAcquireRenewsOnlyTheSameKindOfHold(t *testing.T) {
+// A hold has used up its quota. A repeat of its acquire gets it again, but no other acquire of its owner does.
+func TestQuotaLetsOnlyARepeatPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &sharing{client: (&standIn{}).Plain()}
 		defer a.client.Close()
@@ -51,9 +50,16 @@ func TestRefusedAcquireRenewsOnlyTheSameKindOfHold(t *testing.T) {
 			Identity: func(context.Context) (string, bool) { return "uid:1", true },
 			Policy:   rulesOfTest{over: policy.Over{Text: "too many"}},
 		})
+		held := &command.PlainAcquire{Lock: "x", Owner: "me", RequestId: "r", TtlNanos: uint64(time.Minute), Identity: "uid:1"}
+		if _, err := a.client.Try(t.Context(), held, &command.Terms{Mode: command.Mode_MODE_SHARED}); err != nil {
+			t.Fatal(err)
+		}
 		q := &api.AcquireRequest{Lock: "x", Owner: "me"}
-		if _, err := s.Take(t.Context(), &api.TakeRequest{Acquire: q, Terms: &api.Terms{Mode: api.Mode_MODE_SHARED}}); err != nil {
-			t.Errorf("shared again: %v", err)
+		for _, q.RequestId = range []string{"", "another", "r"} {
+			_, err := s.Take(t.Context(), &api.TakeRequest{Acquire: q, Terms: &api.Terms{Mode: api.Mode_MODE_SHARED}})
+			if repeat := q.RequestId == "r"; repeat && err != nil || !repeat && !isFor(err, api.Reason_REASON_LIMIT) {
+				t.Errorf("with the request id %q: %v", q.RequestId, err)
+			}
 		}
 		if r, err := s.Acquire(t.Context(), q); !isFor(err, api.Reason_REASON_LIMIT) {
 			t.Errorf("asked for it alone, and was told %v, %v", r, err)

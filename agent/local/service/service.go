@@ -156,6 +156,7 @@ type API struct {
 	gates   sync.Map   // the *gates of each identity that has made a request
 
 	abandoned throttle.Lines // for logAbandoned
+	orphans   orphans
 
 	asking       sync.Mutex // guards the next two
 	cluster      *cluster   // the leader request in flight for Status, or nil
@@ -167,8 +168,8 @@ func New(a Agent, cfg Config) *API {
 	return &API{a: a, cfg: cfg, log: cfg.Log, abandoned: throttle.Lines{Interval: time.Minute}}
 }
 
-// Wait returns when no stream is being served any more. Call it after the socket's
-// server has stopped.
+// Wait returns when no stream or release is being served any more. Call it after the socket's
+// server and the agent have stopped.
 func (s *API) Wait() { s.serving.Wait() }
 
 // Session serves the stream of one process.

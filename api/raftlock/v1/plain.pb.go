@@ -4,10 +4,9 @@
 // 	protoc        v3.21.6
 // source: api/raftlock/v1/plain.proto
 
-// Plain requests: locks without a session, for short-lived callers (curl, scripts). A grant is
-// identified by owner and lock, so two processes with the same owner name share their locks. No
-// agent watches the holder's process: the lock is held until it is released or its lease expires.
-// Any agent can renew or release it.
+// Plain requests: locks without a session, for short-lived callers (curl, scripts). An owner has
+// one acquire of a lock at a time. No agent watches the holder's process: the lock is held until it
+// is released or its lease expires. Any agent can renew or release it.
 
 package raftlockv1
 
@@ -26,12 +25,13 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// AcquireRequest requests a lock. If the owner already holds it, the lock is renewed and keeps its
-// token, so the request is safe to repeat.
+// AcquireRequest requests a lock. While another acquire of the owner holds the lock or waits for it,
+// the request waits, or fails with HELD. With a request_id it is safe to repeat.
 type AcquireRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
-	// A name that the caller chooses for itself.
+	// A name that the caller chooses for itself. Empty: the agent makes a unique one, from request_id if
+	// there is one.
 	Owner string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	// Absent: 30 s. At least 200 ms. With a wait, a TTL below 1 s is raised to 1 s.
 	TtlNanos *uint64 `protobuf:"varint,3,opt,name=ttl_nanos,json=ttlNanos,proto3,oneof" json:"ttl_nanos,omitempty"`
@@ -40,9 +40,9 @@ type AcquireRequest struct {
 	// A higher priority is served first.
 	Priority int32             `protobuf:"varint,5,opt,name=priority,proto3" json:"priority,omitempty"`
 	Metadata map[string]string `protobuf:"bytes,6,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Identifies the wait, so that a retry keeps its place in the queue: while the first call is
-	// open, or for some seconds after that call's agent has died or was partitioned. A caller that
-	// disconnects loses its place. If it is empty, the agent generates one.
+	// Identifies the acquire, so each one needs a new id. A repeat gets the same hold, through any agent. It
+	// also keeps its place in the queue: while the first call is open, or for some seconds after that call's
+	// agent has died or was partitioned. A caller that disconnects loses its place. Empty: the agent makes one.
 	RequestId     string `protobuf:"bytes,7,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -127,8 +127,7 @@ func (x *AcquireRequest) GetRequestId() string {
 	return ""
 }
 
-// TakeRequest is an AcquireRequest with terms. An owner holds a lock in one way at a time:
-// with other terms it is refused with INVALID.
+// TakeRequest is an AcquireRequest with terms. A repeat with other terms is refused with INVALID.
 type TakeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Acquire       *AcquireRequest        `protobuf:"bytes,1,opt,name=acquire,proto3" json:"acquire,omitempty"`
@@ -230,7 +229,8 @@ func (x *AcquireResponse) GetLock() *PlainLock {
 type RenewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
-	Owner string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	// May be empty if there is a token, unless the lock is shared.
+	Owner string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	// Absent: keep the current TTL.
 	TtlNanos *uint64 `protobuf:"varint,3,opt,name=ttl_nanos,json=ttlNanos,proto3,oneof" json:"ttl_nanos,omitempty"`
 	// 0: the owner's current grant.
@@ -342,12 +342,13 @@ func (x *RenewResponse) GetLock() *PlainLock {
 }
 
 // ReleaseRequest releases a lock. If a retry is refused with NOT_HELD, the first attempt succeeded
-// or the lease has expired. A late or repeated release can end the owner's next hold, even with a
-// token, so use a new owner for each acquisition.
+// or the lease has expired. Without a token, or for a shared lock, a repeated release can end the
+// owner's next hold.
 type ReleaseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lock  string                 `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
-	Owner string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	// May be empty if there is a token, unless the lock is shared.
+	Owner string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	// 0: the owner's current grant.
 	Token         uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
