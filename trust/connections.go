@@ -54,6 +54,9 @@ const (
 	addKey        = "copy the key file to that host, and start its agent with --key-file" + unlessForeign
 )
 
+// errNoKey is why an agent without a key neither accepts nor makes connections, unless it allows plaintext.
+const errNoKey = foreignError("this agent has no key, and so works with no other agent: to form a cluster of several, start all with the same --key-file")
+
 // errHungUp is the only ErrForeign that need not be about keys or certificates.
 const errHungUp = foreignError("the peer has closed the connection during the handshake: it may be overloaded " +
 	"or stopping; if its log says that it lacks a key, " + addKey)
@@ -69,6 +72,10 @@ func (s foreignError) Is(target error) bool { return target == ErrForeign }
 // plaintext.
 func (g *Guard) Dial(ctx context.Context, addr string, dial func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
 	credentials := g.credentials()
+	if len(credentials) == 0 && !g.plaintext {
+		g.noteDial(addr, errNoKey)
+		return nil, errNoKey
+	}
 	conn, err := dial(ctx, addr)
 	if err == nil && len(credentials) > 0 {
 		conn, err = g.proveTo(ctx, conn, credentials)
@@ -147,6 +154,9 @@ func (g *Guard) accept(conn net.Conn) (net.Conn, error) {
 		return nil, foreignError("the peer has a key, and this agent has none: copy the key file to this host, and start this agent with --key-file" + unlessForeign)
 	case !g.plaintext:
 		_, _ = conn.Write(keyRequired)
+		if len(credentials) == 0 {
+			return nil, errNoKey
+		}
 		return nil, foreignError("the peer connects without a key, and this agent requires one: copy the key file to that host, and start its agent with --key-file" + unlessForeign)
 	}
 	peeked.left = -1

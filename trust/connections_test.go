@@ -20,7 +20,7 @@ const agentName = "agent.raftlock.test"
 
 // Two agents with different settings connect to each other, in both directions.
 func TestWhoAcceptsWhom(t *testing.T) {
-	none := Config{}
+	none := Config{Plaintext: true}
 	key := func(numbers ...byte) Config { return Config{KeyFile: keyFile(t, numbers...)} }
 	both := func(numbers ...byte) Config { return Config{KeyFile: keyFile(t, numbers...), Plaintext: true} }
 	ours, others := newAuthority(t), newAuthority(t)
@@ -84,7 +84,7 @@ func TestWhoAcceptsWhom(t *testing.T) {
 // the new one. In each step all of them must reach each other, so that the order of the hosts
 // does not matter.
 func TestEachStepOfAMoveKeepsAgentsConnected(t *testing.T) {
-	none := Config{}
+	none := Config{Plaintext: true}
 	key := func(numbers ...byte) Config { return Config{KeyFile: keyFile(t, numbers...)} }
 	both := Config{KeyFile: keyFile(t, 1), Plaintext: true}
 	cert := newAuthority(t).with(t, agentName, time.Hour)
@@ -171,7 +171,7 @@ func TestARefusedDialerReadsTheReason(t *testing.T) {
 		}
 		done <- err
 	}()
-	client, err := open(t, Config{}).Dial(t.Context(), listener.Addr().String(), func(ctx context.Context, addr string) (net.Conn, error) {
+	client, err := open(t, Config{Plaintext: true}).Dial(t.Context(), listener.Addr().String(), func(ctx context.Context, addr string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
 	})
 	if err != nil {
@@ -195,7 +195,7 @@ func TestForeignPeersAreLoggedOnce(t *testing.T) {
 		var log bytes.Buffer
 		server := open(t, Config{KeyFile: path, Log: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))})
 		for _, want := range []int{1, 1, 2} {
-			connect(open(t, Config{}), server).close()
+			connect(open(t, Config{Plaintext: true}), server).close()
 			if got := strings.Count(log.String(), "\n"); got != want {
 				t.Errorf("%d lines, want %d:\n%s", got, want, log.String())
 			}

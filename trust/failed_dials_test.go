@@ -11,7 +11,7 @@ func TestDialProblemIsThatOfTheLastConnection(t *testing.T) {
 	ours := newAuthority(t).with(t, agentName, time.Hour)
 	for name, test := range map[string]struct{ own, other Config }{
 		"in the handshake":  {ours, newAuthority(t).with(t, agentName, time.Hour)},
-		"in the first read": {Config{}, Config{KeyFile: keyFile(t, 1)}},
+		"in the first read": {Config{Plaintext: true}, Config{KeyFile: keyFile(t, 1)}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := open(t, test.own)
@@ -29,7 +29,7 @@ func TestDialProblemIsThatOfTheLastConnection(t *testing.T) {
 }
 
 func TestDialProblemIsOnlyAboutAuthentication(t *testing.T) {
-	g := open(t, Config{})
+	g := open(t, Config{Plaintext: true})
 	for _, err := range []error{errHungUp, io.EOF} {
 		g.noteDial("to", ErrForeign)
 		g.noteDial("to", err)
@@ -40,7 +40,7 @@ func TestDialProblemIsOnlyAboutAuthentication(t *testing.T) {
 }
 
 func TestFailedDialsAreBounded(t *testing.T) {
-	g := open(t, Config{})
+	g := open(t, Config{Plaintext: true})
 	for i := range failedDialsMax + 1 {
 		g.noteDial(strconv.Itoa(i), ErrForeign)
 	}

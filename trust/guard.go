@@ -18,8 +18,8 @@ import (
 
 // Config says which agents are accepted. The comments name the flags of raftlock-sidecar.
 type Config struct {
-	// KeyFile (--key-file) is the path of the key file. If it is empty, all connections
-	// and packets are in plaintext.
+	// KeyFile (--key-file) is the path of the key file. If it is empty and Plaintext is not set,
+	// the agent accepts nobody, and connects to nobody.
 	KeyFile string
 	// AppGroup is the id of the applications' group, or 0. A warning is logged if it can read KeyFile.
 	AppGroup int
@@ -76,7 +76,7 @@ type Guard struct {
 
 // Open reads the files. Its error has one line for each problem, beginning with the flag to fix.
 func Open(c Config) (*Guard, error) {
-	g := &Guard{config: c, log: c.Log, plaintext: c.Plaintext || c.KeyFile == "", changed: make(chan struct{}), connections: map[*provedConn]struct{}{}}
+	g := &Guard{config: c, log: c.Log, plaintext: c.Plaintext, changed: make(chan struct{}), connections: map[*provedConn]struct{}{}}
 	g.failedDials = map[string]string{}
 	g.refusals.Interval = refusalLogInterval
 	g.largeProofs = undecided.New(largeProofsMax)

@@ -108,7 +108,7 @@ func TestPlaintextPackets(t *testing.T) {
 		g    *Guard
 		ok   bool
 	}{
-		{"no key", open(t, Config{}), true},
+		{"no key", open(t, Config{Plaintext: true}), true},
 		{"a key", open(t, Config{KeyFile: keyFile(t, 1)}), false},
 		{"a key, plaintext allowed", open(t, Config{KeyFile: keyFile(t, 1), Plaintext: true}), true},
 	} {
@@ -116,7 +116,7 @@ func TestPlaintextPackets(t *testing.T) {
 			t.Errorf("%s: got %v, %v", test.name, got, err)
 		}
 	}
-	g := open(t, Config{})
+	g := open(t, Config{Plaintext: true})
 	if got := g.Seal(plain); !bytes.Equal(got, plain) || g.Sealed() != 0 {
 		t.Errorf("without a key: %v, %d", got, g.Sealed())
 	}

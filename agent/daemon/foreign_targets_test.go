@@ -36,6 +36,7 @@ func TestNewAgentWithoutTheRightKey(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			o := alone(t)
 			o.Dev, o.Name, o.KeyFile, o.Join = false, "b", test.keyFile, []string{address}
+			o.InsecurePlaintext = test.keyFile == ""
 			log := logged(&o)
 			defer start(t, o)()
 			log.until(t, ctx, "level=WARN", "a join target does not belong to this cluster", test.says)

@@ -29,13 +29,32 @@ func (o Options) trust() trust.Config {
 }
 
 // acceptsPlaintext reports whether a peer may connect without a key.
-func (o Options) acceptsPlaintext() bool { return o.KeyFile == "" || o.trust().Plaintext }
+func (o Options) acceptsPlaintext() bool { return o.trust().Plaintext }
+
+// whyKeyIsNeeded names a setting that only makes sense with other agents, or returns "".
+func (o Options) whyKeyIsNeeded() string {
+	switch bind, err := o.resolveBind(); {
+	case errors.Is(err, errNoAddress) || err == nil && !bind.IsLoopback():
+		return fmt.Sprintf("--bind %s can be reached by others", o.Bind)
+	case len(o.Join) > 0:
+		return "--join names other agents"
+	case o.Expect > 1:
+		return fmt.Sprintf("--expect %d waits for other agents", o.Expect)
+	}
+	return ""
+}
 
 // validateKeys checks that the key file and the certificates can be loaded.
 func (o Options) validateKeys() error {
 	var missing error
-	if o.RequireKey && o.KeyFile == "" {
+	switch why := o.whyKeyIsNeeded(); {
+	case o.KeyFile != "":
+	case o.RequireKey:
 		missing = errors.New("--require-key needs --key-file: an agent without a key cannot require one from its peers")
+	case why != "" && !o.InsecurePlaintext:
+		missing = fmt.Errorf("%s, so the agents need a key: make one with \"(umask 077; set -o noclobber; raftlock-sidecar key new > cluster.key)\", "+
+			"copy this file to every host, and name it with --key-file. Or trust everybody who reaches the ports, with --insecure-plaintext. "+
+			"A single agent on loopback needs no key: give it --expect 1 and no --join, or try it out with --dev", why)
 	}
 	c := o.trust()
 	c.Log = slog.New(slog.DiscardHandler) // openTrust logs the same lines later

@@ -101,7 +101,7 @@ type Options struct {
 	// while processes hold or wait for locks.
 	AwaitHolders func() time.Duration
 	// KeyFile holds the shared keys with which agents authenticate each other. All agents have the
-	// same file. Without one, they communicate in plaintext.
+	// same file. Without one, the agent works with no other, unless InsecurePlaintext is set.
 	KeyFile string
 	// InsecurePlaintext also accepts agents without a key. Danger: everybody who can reach
 	// the ports is trusted, and what such agents send and receive is not encrypted.
@@ -311,9 +311,6 @@ func (o Options) validateNetwork(bad complain) {
 	bad(aerr == nil && advertise.IsUnspecified(), "--advertise %s is a wildcard: give the address at which other agents reach this host", o.Advertise)
 	bad(err == nil && bind.IsUnspecified() && o.Advertise == "",
 		"--bind %s is a wildcard: set --advertise to the address at which other agents reach this host", o.Bind)
-	bad(err == nil && !bind.IsLoopback() && o.KeyFile == "" && !o.InsecurePlaintext,
-		"--bind %s can be reached by others, so the agents need a key: make one with \"(umask 077; set -o noclobber; raftlock-sidecar key new > cluster.key)\", copy this file to every host, and name it with --key-file. "+
-			"Or trust everybody who reaches the ports, with --insecure-plaintext", o.Bind)
 	bad(o.Dev && err == nil && !bind.IsLoopback(), "--dev listens on loopback only: remove either --bind %s or --dev", o.Bind)
 	for _, p := range []struct {
 		flag string

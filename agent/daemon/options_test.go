@@ -24,9 +24,13 @@ func TestOptionsTellAllThatIsWrong(t *testing.T) {
 		change func(*Options)
 		want   []string // words in the error; none: the options are valid
 	}{
-		{"the defaults", func(*Options) {}, nil},
+		{"the defaults", func(o *Options) { o.Expect = DefaultOptions().Expect }, []string{"--expect 5 waits for other agents, so the agents need a key", "--expect 1", "--dev"}},
+		{"the defaults with a key", func(o *Options) { o.Expect, o.KeyFile = 5, key }, nil},
+		{"the defaults in plaintext", func(o *Options) { o.Expect, o.InsecurePlaintext = 5, true }, nil},
+		{"a single agent without a key", func(*Options) {}, nil},
+		{"a joiner without a key", func(o *Options) { o.Expect, o.Join = 1, []string{"127.0.0.2"} }, []string{"--join names other agents", "--key-file"}},
 		{"one host", func(o *Options) { *o = DevOptions("/tmp/x"); o.Name = "a" }, nil},
-		{"a forwarder", func(o *Options) { o.Role, o.Join = RoleForwarder, []string{"127.0.0.2"} }, nil},
+		{"a forwarder", func(o *Options) { o.Role, o.Join, o.KeyFile = RoleForwarder, []string{"127.0.0.2"}, key }, nil},
 		{"a tenant", tenant(func(*Options) {}), nil},
 		{"a tenant with nothing", func(o *Options) { o.Role = RoleTenant }, []string{"needs --join", "needs --token-file", "needs --server-pin"}},
 		{"a tenant with mistakes", tenant(func(o *Options) {
@@ -84,7 +88,7 @@ func TestOptionsTellAllThatIsWrong(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			o := DefaultOptions()
-			o.Name = "a"
+			o.Name, o.Expect = "a", 1
 			c.change(&o)
 			err := o.Validate()
 			if (err == nil) != (len(c.want) == 0) {

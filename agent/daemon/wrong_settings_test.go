@@ -25,9 +25,16 @@ func statusWith(t *testing.T, o Options, text string) (s raftlock.Status) {
 	return s
 }
 
+// inPlaintext returns the options of an agent that works with others, without a key.
+func inPlaintext(t *testing.T) Options {
+	o := alone(t)
+	o.InsecurePlaintext = true
+	return o
+}
+
 func TestStatusNamesWrongSettings(t *testing.T) {
 	waiting := func(name string, expect int, join ...string) Options {
-		o := alone(t)
+		o := inPlaintext(t)
 		o.Dev, o.Name, o.Expect, o.Join = false, name, expect, join
 		return o
 	}
@@ -58,7 +65,7 @@ func TestStatusOfAJoinerBeginsWithTheJoin(t *testing.T) {
 		"--initial does not name this agent": func(o *Options) { o.Initial = []string{"x", "y", "z"} },
 	} {
 		t.Run(setting, func(t *testing.T) {
-			o := alone(t)
+			o := inPlaintext(t)
 			o.Dev, o.Name, o.Expect, o.Join = false, "b", 3, []string{"localhost:1"}
 			change(&o)
 			stop := start(t, o)
@@ -67,7 +74,7 @@ func TestStatusOfAJoinerBeginsWithTheJoin(t *testing.T) {
 			}
 			stop()
 
-			other := alone(t)
+			other := inPlaintext(t)
 			other.Dev, other.Expect = false, 3
 			o.Join = []string{startToJoin(t, other)}
 			defer start(t, o)()

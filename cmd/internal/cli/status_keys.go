@@ -13,7 +13,7 @@ import (
 )
 
 // security returns the status lines about cluster keys and the TLS certificate. It returns "" for a
-// plaintext cluster on a single host.
+// single agent without a key.
 func security(s raftlock.Status) string {
 	var b strings.Builder
 	var keys []string
@@ -29,7 +29,7 @@ func security(s raftlock.Status) string {
 	switch {
 	case len(keys) > 0 && s.Plaintext:
 		keys = append(keys, "agents without a key are accepted too")
-	case s.Plaintext && betweenHosts(s.Nodes):
+	case s.Plaintext:
 		keys = append(keys, "none: everybody who reaches the agents' ports can take any lock")
 	}
 	if len(keys) > 0 {

@@ -180,7 +180,7 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.StringVar(&o.Machine, "machine", o.Machine, "Kubernetes node or hypervisor that this agent runs on; status warns if losing one would stop the cluster")
 	s.BoolVar(&o.PreferLeader, "prefer-leader", o.PreferLeader, "as a voter, take over from a leader without this flag, after a healthy minute")
 	s.Var(&o.ReplaceAfter, "replace-after", "downtime after which a voter is replaced; the same on every agent. If unset, 10s while a starting agent waits")
-	s.StringVar(&o.KeyFile, "key-file", o.KeyFile, "shared cluster key, reloaded on change; required unless --bind is loopback")
+	s.StringVar(&o.KeyFile, "key-file", o.KeyFile, "shared cluster key, reloaded on change; only a single agent on loopback needs none")
 	s.BoolVar(&o.InsecurePlaintext, "insecure-plaintext", o.InsecurePlaintext, "also accept agents without a key, unencrypted; anybody who reaches the ports can take any lock")
 	s.BoolVar(&o.RequireKey, "require-key", o.RequireKey, "override --insecure-plaintext")
 	s.StringVar(&o.TLSCert, "tls-cert", o.TLSCert, "this agent's PEM certificate for mutual TLS; needs --key-file too")
