@@ -172,16 +172,6 @@ func (f fields) list() string {
 	return strings.Join(f.must, ", ") + " and optionally " + strings.Join(f.other, ", ")
 }
 
-// escape returns the value of the \uXXXX escape whose "u" is body[i]. It reports false if there is
-// no such escape.
-func escape(body []byte, i int) (uint64, bool) {
-	if i+5 > len(body) || body[i] != 'u' {
-		return 0, false
-	}
-	n, err := strconv.ParseUint(string(body[i+1:i+5]), 16, 16)
-	return n, err == nil
-}
-
 // errNotJSON means that a text is not exactly one JSON object.
 var errNotJSON = errors.New("not JSON")
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/raftlock/raftlock/internal/surrogate"
 )
 
 // asUTF8 returns a body as UTF-8 without a byte-order mark. Editors and PowerShell often add a BOM.
@@ -80,20 +82,8 @@ func checkEncoding(body []byte) error {
 		}
 		return invalid("the body is not UTF-8 (byte 0x%02x, %s): save or send it as UTF-8, not in Latin-1 or another code page", body[at], position(body, at))
 	}
-	for i := 0; i < len(body); i++ {
-		if body[i] != '\\' {
-			continue
-		}
-		i++
-		high, ok := escape(body, i)
-		if !ok || high < 0xd800 || high > 0xdfff {
-			continue
-		}
-		low, ok := escape(body, i+6)
-		if high > 0xdbff || !ok || body[i+5] != '\\' || low < 0xdc00 || low > 0xdfff {
-			return invalid(`the body has half of a surrogate pair (\u%04x): write the character itself`, high)
-		}
-		i += 6
+	if half, found := surrogate.Half(body); found {
+		return invalid(`the body has half of a surrogate pair (\u%04x): write the character itself`, half)
 	}
 	return nil
 }

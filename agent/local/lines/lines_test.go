@@ -214,6 +214,7 @@ func TestWrongLinesGetBye(t *testing.T) {
 		hello(`"until":9000,`, ""):                `\"until\" is required`,
 		hello("[]", "{}"):                         `\"locks\" must be a list`,
 		resume(`{"id":9}`):                        "less than hello's id (9)",
+		resume(`{"id":2,"name":"\ud800"}`):        "half of a surrogate pair",
 		resume(`{"id":2},{"id":2}`):               "id 2 appears twice",
 		resume(`{"id":2,"token":7}`):              "has an invalid name",
 		resume(strings.Repeat("{},", 9e3) + "{}"): "must have at most 8192 entries",
@@ -232,6 +233,21 @@ func TestWrongLinesGetBye(t *testing.T) {
 			if len(got) != 2 || !strings.HasPrefix(got[0], `{"op":"bye","reason":"INVALID"`) || !strings.Contains(got[0], want) || len(r.refused) != 1 {
 				t.Errorf("%.200s\ngets %s, and not a bye with %s", line, got, want)
 			}
+		})
+	}
+}
+
+// The decoder would turn it into U+FFFD, and so ask for another lock. The session goes on.
+func TestHalfASurrogatePairIsRefused(t *testing.T) {
+	for _, fields := range []string{`"name":"M\udcfcller"`, `"name":"x","metadata":{"cut":"\ud83d"}`} {
+		onRig(t, func(r *rig) {
+			r.opened()
+			r.says(`{"op":"lock","id":2,` + fields + `}`)
+			if got := r.heard(); len(got) != 1 || !strings.HasPrefix(got[0], `{"op":"gone"`) || !strings.Contains(got[0], "half of a surrogate pair") {
+				t.Errorf("%s gets %s", fields, got)
+			}
+			r.says(`{"op":"lock","id":3,"name":"\ud83d\ude00"}`)
+			r.asks(&api.Acquire{Seq: 3, Lock: "\U0001f600"})
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/surrogate"
 )
 
 const (
@@ -132,6 +133,14 @@ func decodeRequest(line []byte, m any) error {
 	if len(line) > requestBytesMax {
 		return fmt.Errorf("the message must have at most %d bytes, got %d", requestBytesMax, len(line))
 	}
+	return decode(line, m)
+}
+
+// decode decodes a whole message, and refuses text that the decoder would change.
+func decode(line []byte, m any) error {
+	if half, found := surrogate.Half(line); found {
+		return fmt.Errorf(`the message has half of a surrogate pair (\u%04x): send whole characters`, half)
+	}
 	return explain(strictDecoder(line).Decode(m))
 }
 
@@ -164,8 +173,8 @@ func (l *list) UnmarshalJSON(data []byte) error {
 
 func decodeHello(line []byte) (*helloMessage, error) {
 	m := &helloMessage{}
-	if err := strictDecoder(line).Decode(m); err != nil {
-		return nil, explain(err)
+	if err := decode(line, m); err != nil {
+		return nil, err
 	}
 	const ttlMin, ttlMax = command.TTLNanosMin / 1e6, command.TTLNanosMax / 1e6
 	switch {

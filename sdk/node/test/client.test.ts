@@ -142,6 +142,7 @@ test('wrong arguments change nothing', async () => {
     [{ timeoutMs: Number.NaN }, /timeoutMs must be from 1 to \d+, got NaN/],
     [{ metadata: { a: 1 } }, /must be a string, got number/],
     [{ metadata: { a: 'x'.repeat(9e6) } }, /at most 64 KiB/],
+    [{ metadata: { cut: '\ud83d' } }, /half of a surrogate pair/],
     [{ holdAtLeastMs: Number.NaN }, /holdAtLeastMs must be a finite number.*, got NaN/],
     [{ permits: Infinity }, /permits must be a finite number/],
     [{ onLost() {} }, /onLost must be .*, got \[Function/],

@@ -21,7 +21,9 @@ record Json(Map<String, Object> fields) {
     } else if (value instanceof String string) {
       StringBuilder quoted = new StringBuilder("\"");
       for (char c : string.toCharArray()) {
-        quoted.append(c < ' ' || c == '"' || c == '\\' ? String.format("\\u%04x", (int) c) : c);
+        // UTF-8 would turn half of a surrogate pair into a question mark. The agent refuses it.
+        boolean escaped = c < ' ' || c == '"' || c == '\\' || Character.isSurrogate(c);
+        quoted.append(escaped ? String.format("\\u%04x", (int) c) : c);
       }
       return quoted.append('"').toString();
     }

@@ -417,6 +417,8 @@ class ClientTest {
     assertRefused("64 KiB", () -> options().metadata(Map.of("a", "x".repeat(65_536))));
     assertFails("INVALID", "between 1 and 4096", () -> client.lock("a", options().permits(0)));
     assertFails("INVALID", "at most 512 bytes", () -> client.lock("ü".repeat(257)));
+    LockOptions cut = options().metadata(Map.of("cut", "" + (char) 0xd83d));
+    assertFails("INVALID", "half of a surrogate pair", () -> client.lock("a", cut));
     assertFails("INVALID", "shared", () -> client.lock("a", options().shared().permits(2)));
   }
 
