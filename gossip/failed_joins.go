@@ -21,8 +21,9 @@ func (e *joinError) Unwrap() error { return e.err }
 
 // simplifyJoinError makes one plain line of memberlist's error, which is a list with one entry.
 func simplifyJoinError(err error) error {
-	if err != nil && strings.Contains(err.Error(), "invalid msgType") {
-		return errors.New("the port answers, but is not a gossip port")
+	// memberlist keeps only the text of the cause. It refuses a known kind of message that is no state itself.
+	if err != nil && (strings.Contains(err.Error(), errNotGossip.Error()) || strings.Contains(err.Error(), "invalid msgType")) {
+		return errNotGossip
 	}
 	return cmp.Or(errors.Unwrap(err), err)
 }

@@ -82,9 +82,9 @@ func (p *Pool) serfConfig(at netip.AddrPort) *serf.Config {
 
 	m := memberlist.DefaultLANConfig()
 	m.LogOutput = nil
-	// Compression allocates 64 KiB per packet, even for a ping. Compressed packets are still
-	// accepted.
+	// Compression allocates 64 KiB per packet, even for a ping. Nobody accepts compressed packets.
 	m.EnableCompression = false
+	m.Alive = nodeScreen{}
 	m.AdvertiseAddr, m.AdvertisePort = at.Addr().String(), int(at.Port())
 	m.BindPort = int(at.Port())
 	// Leave room for the encryption overhead. memberlist never sends a message larger than this

@@ -3,6 +3,7 @@ package gossip
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -104,9 +105,12 @@ func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, e
 // PacketCh implements memberlist.Transport.
 func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
-// receive passes a packet on to memberlist, unless the Guard refuses it.
+// receive passes a packet on to memberlist, unless the Guard refuses it or no agent sends its like.
 func (t *transport) receive(p *memberlist.Packet) {
 	content, err := t.guard.Unseal(p.Buf)
+	if err == nil && !isAgentsPacket(content) {
+		err = errors.New("it has a message that no agent sends")
+	}
 	if err != nil {
 		t.log.Debug("a packet is refused", slog.String(key.Address, p.From.String()), slog.Any(key.Error, err))
 		return
@@ -134,7 +138,7 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 		t.noteJoinError(a, err)
 		return nil, err
 	}
-	return &conn{Conn: c, transport: t, to: a, release: context.AfterFunc(t.running, func() { c.Close() })}, nil
+	return &screenedConn{Conn: &conn{Conn: c, transport: t, to: a, release: context.AfterFunc(t.running, func() { c.Close() })}}, nil
 }
 
 // noteJoinError stores err if it is that of a join. Joins are the only dials without a node name.
@@ -166,7 +170,7 @@ func (t *transport) accept(c net.Conn, decided func()) {
 	}
 	_ = accepted.SetDeadline(time.Time{})
 	select {
-	case t.streams <- accepted:
+	case t.streams <- &screenedConn{Conn: accepted}:
 	case <-t.closing:
 		_ = accepted.Close()
 	}
