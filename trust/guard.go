@@ -21,8 +21,6 @@ type Config struct {
 	// KeyFile (--key-file) is the path of the key file. If it is empty and Plaintext is not set,
 	// the agent accepts nobody, and connects to nobody.
 	KeyFile string
-	// AppGroup is the id of the applications' group, or 0. A warning is logged if it can read KeyFile.
-	AppGroup int
 	// Plaintext also accepts agents without a key (--insecure-plaintext without
 	// --require-key).
 	Plaintext bool
@@ -157,9 +155,6 @@ func (g *Guard) loadKeys(contents []string, err error) error {
 	}
 	g.mu.Unlock()
 	g.log.Info("read the key file", "keys", now, "before", before)
-	if warning := Exposed(g.config.KeyFile, g.config.AppGroup); warning != "" {
-		g.log.Warn(warning, "path", g.config.KeyFile)
-	}
 	g.closeUnaccepted()
 	return nil
 }

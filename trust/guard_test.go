@@ -1,7 +1,6 @@
 package trust
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -227,21 +226,6 @@ func TestTheAuthorityRenewsItsCertificate(t *testing.T) {
 			t.Error(c.dialErr)
 		}
 	})
-}
-
-func TestAKeyFileForEverybodyIsMentioned(t *testing.T) {
-	path := keyFile(t, 1)
-	for mode, want := range map[os.FileMode]bool{0o600: false, 0o640: false, 0o644: true} {
-		if err := os.Chmod(path, mode); err != nil {
-			t.Fatal(err)
-		}
-		var log bytes.Buffer
-		open(t, Config{KeyFile: path, Log: slog.New(slog.NewTextHandler(&log, nil))})
-		if got := strings.Contains(log.String(), "every user of this host"); got != want {
-			t.Errorf("%v: %s", mode, log.String())
-		}
-		showsNothingOf(t, log.String(), linesOf(1))
-	}
 }
 
 // The PEM decoder silently skips a block that follows a byte order mark.

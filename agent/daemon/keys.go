@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -69,9 +68,7 @@ func (o Options) keyRemarks() []string {
 
 // openTrust loads the keys and certificates.
 func (d *Daemon) openTrust() (err error) {
-	c := d.opt.trust()
-	c.AppGroup = d.opt.GroupWithoutKey(os.Getegid())
-	d.trust, err = trust.Open(c)
+	d.trust, err = trust.Open(d.opt.trust())
 	return err
 }
 

@@ -150,6 +150,10 @@ type Options struct {
 	// KeyIsCredential is set if KeyFile is in the directory of credentials, which systemd and the
 	// chart show only to the agent.
 	KeyIsCredential bool
+	// InContainer allows secrets that others could read on a host.
+	InContainer bool
+	// ServiceGroup, if not 0, is the group in which the agent will run. Without it, that is this process's group.
+	ServiceGroup int
 	// AppListener and AdminListener, if not nil, are served instead of Socket and AdminSocket. The
 	// agent then leaves the socket files, their owners and their modes alone. Open takes ownership
 	// of the listeners, even if it fails.
@@ -204,7 +208,7 @@ func DevOptions(dir string) Options {
 // Validate returns everything that is wrong in one error, and says for each problem what
 // to change.
 func (o Options) Validate() error {
-	var errs []error
+	errs := o.exposedSecrets()
 	bad := func(is bool, format string, args ...any) {
 		if is {
 			errs = append(errs, fmt.Errorf(format, args...))

@@ -130,5 +130,5 @@ func (d *Daemon) reloadFaults() (faults []error) {
 	if d.rules != nil {
 		faults = append(faults, d.rules.reloadError())
 	}
-	return faults
+	return append(faults, d.opt.exposedSecrets()...)
 }

@@ -43,7 +43,7 @@ hash to list in the servers' tenants file. If FILE exists, only prints its hash.
 		Example: "  raftlock tenant token shop.token",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			token, err := readOrCreate(cmd, args[0], func() error { return createFile(args[0], []byte("rlt_"+rand.Text()+"\n"), 0o640) })
+			token, err := readOrCreate(cmd, args[0], func() error { return createFile(args[0], []byte("rlt_"+rand.Text()+"\n"), 0o600) })
 			if token = bytes.TrimSpace(token); err == nil && len(token) == 0 {
 				err = fmt.Errorf("%s is empty: delete it, or give another name", args[0])
 			}
@@ -132,7 +132,7 @@ func createCertificate(certFile, keyFile string) error {
 	if err := errors.Join(certErr, keyErr); err != nil {
 		return err
 	}
-	if err := createFile(keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), 0o640); err != nil {
+	if err := createFile(keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), 0o600); err != nil {
 		return err
 	}
 	if err = createFile(certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), 0o644); err != nil {

@@ -64,6 +64,7 @@ func newCommandWith(env map[string]string, standard string) *cobra.Command {
 		}
 		path, remarks, err := load(cmd.Flags(), env, f.origins, standard)
 		f.warnings, f.opt.PrefixGiven = remarks, cmd.Flags().Changed("prefix")
+		f.opt.InContainer = hasOwnFiles(os.Getppid(), env, pathExists)
 		if err != nil {
 			return "", err
 		}

@@ -13,8 +13,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
-
-	"github.com/raftlock/raftlock/trust"
 )
 
 // newConfig returns the commands that check or show the settings and do not start the
@@ -39,11 +37,9 @@ variables and file as for a start.`,
 			if err != nil {
 				return err
 			}
+			f.opt.ServiceGroup = f.serviceGroup()
 			_, err = f.logger(cmd.ErrOrStderr())
 			err = errors.Join(err, f.checkUnitsSocket(path), f.validate())
-			if warning := trust.Exposed(f.opt.KeyFile, f.opt.GroupWithoutKey(f.agentGroup())); warning != "" { // a running agent logs this warning itself
-				f.addWarning("%s", f.origins.addOrigin("--key-file "+f.opt.KeyFile+": "+warning))
-			}
 			verdict := ": ok\n"
 			if f.warnOfDeniedFiles(cmd.Flags(), path) {
 				verdict = ": ok for root, but raftlock.service would fail\n"

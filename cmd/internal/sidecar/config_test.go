@@ -1,11 +1,10 @@
 package sidecar
 
 import (
-	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
 	"testing"
 
@@ -124,17 +123,17 @@ func TestCheckReadsThePolicy(t *testing.T) {
 		t.Errorf("%d, %q", code, errs)
 	}
 	policy = written(t, "rules:\n- who: user:no-such-user\n  may: [take]\n")
-	code, _, errs = try(nil, "", "config", "check", "--policy-file", policy)
+	code, _, errs = try(nil, "", "config", "check", "--expect", "1", "--policy-file", policy)
 	if code != 0 || !strings.Contains(errs, policy+":2: user:no-such-user does not exist on this host") {
 		t.Errorf("%d, %q", code, errs)
 	}
 	policy = written(t, "rules:\n- {locks: a/*, who: anyone, may: read}\n- {locks: a/b/*, who: user:7, may: take}\n")
-	code, _, errs = try(nil, "", "config", "check", "--policy-file", policy)
+	code, _, errs = try(nil, "", "config", "check", "--expect", "1", "--policy-file", policy)
 	if want := "warning: " + policy + ":3: this rule never decides anything"; code != 0 || !strings.Contains(errs, want) {
 		t.Errorf("got status %d and %q, want 0 and %q", code, errs, want)
 	}
 	policy = written(t, "rules:\n- locks: bank/*, ci/*\n  who: anyone\n  may: []\n")
-	code, out, errs := try(nil, "", "config", "check", "--policy-file", policy)
+	code, out, errs := try(nil, "", "config", "check", "--expect", "1", "--policy-file", policy)
 	if code != 0 || out != policy+": ok\n" || !strings.Contains(errs, "warning: "+policy+`:2: "bank/*, ci/*" probably matches nothing`) {
 		t.Errorf("%d, %q, %q", code, out, errs)
 	}
@@ -144,48 +143,43 @@ func TestCheckReadsThePolicy(t *testing.T) {
 	}
 }
 
-// A key file that everybody can read is allowed, but hardly meant.
-func TestCheckWarnsOfAnExposedKeyFile(t *testing.T) {
-	_, key, _ := try(nil, "", "key", "new")
-	path := written(t, key)
-	for mode, want := range map[os.FileMode]bool{0o640: false, 0o644: true} {
-		if err := os.Chmod(path, mode); err != nil {
-			t.Fatal(err)
-		}
-		code, _, errs := try(nil, "", "config", "check", "--key-file", path)
-		if code != 0 || strings.Contains(errs, path+": every user of this host can read the key file") != want {
-			t.Errorf("%v: %d, %q", mode, code, errs)
+func TestExposedKeyFileIsRefused(t *testing.T) {
+	dir, err := os.MkdirTemp("/tmp", "rl") // TMPDIR may be private
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	path := keyIn(t, dir, "cluster.key")
+	if err := errors.Join(os.Chmod(dir, 0o755), os.Chmod(path, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range [][]string{{"config", "check"}, {"--dev", "--dev-dir", t.TempDir()}} {
+		code, _, errs := try(map[string]string{"RAFTLOCK_KEY_FILE": path}, "", command...)
+		if code != 64 || !strings.Contains(errs, "RAFTLOCK_KEY_FILE: --key-file "+path+": every user of this host can read") {
+			t.Errorf("%s: %d, %q", command, code, errs)
 		}
 	}
 }
 
-func TestCheckWarnsIfApplicationsCanReadTheKey(t *testing.T) {
-	group := cmp.Or(os.Getegid(), 61000) // root's group is not checked, and root may give a file to any other
-	keyWith := func(mode os.FileMode) string {
-		path := keyIn(t, t.TempDir(), keyCredential)
-		if err := errors.Join(os.Chown(path, -1, group), os.Chmod(path, mode)); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	shared, mounted := keyWith(0o640), keyWith(0o440)
-	if err := os.Symlink(".", filepath.Join(filepath.Dir(mounted), "..data")); err != nil {
-		t.Fatal(err)
-	}
+func TestWhatCountsAsAContainer(t *testing.T) {
+	pod := map[string]string{"KUBERNETES_SERVICE_HOST": "10.0.0.1"}
 	for _, c := range []struct {
-		name, variable, value string
-		socketGroup           int
-		warns                 bool
+		name   string
+		parent int
+		env    map[string]string
+		paths  []string
+		want   bool
 	}{
-		{"the socket's group", "RAFTLOCK_KEY_FILE", shared, group, true},
-		{"another group", "RAFTLOCK_KEY_FILE", shared, group + 1, false},
-		{"only the owner", "RAFTLOCK_KEY_FILE", keyWith(0o600), group, false},
-		{"a Secret's volume", "RAFTLOCK_KEY_FILE", mounted, group, false},
-		{"a credential", credentialsVariable, filepath.Dir(shared), group, false},
+		{"the main process", 0, nil, nil, true},
+		{"docker run --init", 1, nil, []string{"/.dockerenv"}, true},
+		{"podman run --init", 1, nil, []string{"/run/.containerenv"}, true},
+		{"a pod's shell", 1, pod, nil, true},
+		{"a host's init", 1, nil, nil, false},
+		{"systemd in a container", 1, nil, []string{"/.dockerenv", "/run/systemd/system"}, false},
+		{"a login in a container", 77, pod, []string{"/.dockerenv"}, false},
 	} {
-		code, _, errs := try(map[string]string{c.variable: c.value}, "", "config", "check", "--socket-group", strconv.Itoa(c.socketGroup))
-		if code != 0 || strings.Contains(errs, "can read the key file") != c.warns {
-			t.Errorf("%s: %d, %q", c.name, code, errs)
+		if got := hasOwnFiles(c.parent, c.env, func(path string) bool { return slices.Contains(c.paths, path) }); got != c.want {
+			t.Errorf("%s: got %t", c.name, got)
 		}
 	}
 }

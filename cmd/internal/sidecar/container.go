@@ -20,3 +20,16 @@ func underSystemd(opt daemon.Options) bool {
 
 // inContainer reports whether this is the main process of a container: its parent is outside of its PID namespace.
 func inContainer() bool { return os.Getppid() == 0 }
+
+// hasOwnFiles reports whether the agent is what a container runs, so that no other user shares its files. The
+// container's main process may be a small init or a shell that has started the agent. A container with systemd, or
+// one in which people start programs, is a host like any other.
+func hasOwnFiles(parent int, env map[string]string, exists func(path string) bool) bool {
+	marked := exists("/.dockerenv") || exists("/run/.containerenv") || env["KUBERNETES_SERVICE_HOST"] != ""
+	return parent == 0 || parent == 1 && marked && !exists("/run/systemd/system")
+}
+
+func pathExists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}

@@ -31,7 +31,7 @@ all agents have it, delete the old one on all hosts.`,
 	create := &cobra.Command{
 		Use:   "new",
 		Short: "Print a new key",
-		Long:  `Print a new key. If the output is a file, only its owner and group keep access.`,
+		Long:  `Print a new key. If the output is an empty file, only its owner keeps access.`,
 		Example: `  (umask 077; set -o noclobber; raftlock-sidecar key new > cluster.key)  # then copy it to all hosts
   raftlock-sidecar key new >> cluster.key                                # rotate: add to a fresh copy`,
 		Args:              noArguments,
@@ -70,16 +70,24 @@ Ids are not secret.`,
 	return cmd
 }
 
-// hideFromOthers removes a file's permissions for others (chmod o-rwx). A key file created by
-// shell redirection is usually world-readable. Outputs that are not a file stay as they are.
+// hideFromOthers leaves a new file to its owner, because shell redirection usually makes it world-readable. A file
+// that has keys already keeps the permissions of its group, which may be the agent's. Outputs that are not a file
+// stay as they are.
 func hideFromOthers(output io.Writer) error {
 	file, ok := output.(*os.File)
 	if !ok {
 		return nil
 	}
 	info, err := file.Stat()
-	if err != nil || !info.Mode().IsRegular() || info.Mode().Perm()&0o007 == 0 {
+	if err != nil || !info.Mode().IsRegular() {
 		return err
 	}
-	return file.Chmod(info.Mode().Perm() &^ 0o007)
+	others := os.FileMode(0o007)
+	if info.Size() == 0 {
+		others = 0o077
+	}
+	if info.Mode().Perm()&others == 0 {
+		return nil
+	}
+	return file.Chmod(info.Mode().Perm() &^ others)
 }

@@ -17,7 +17,7 @@ func TestForeignSyntaxGetsAWarning(t *testing.T) {
 		"mark or bracket is part": {"initial: (h1, h2, h3)", "initial: h1, h2, h3]", `zone: a"`},
 	} {
 		for _, line := range lines {
-			path := written(t, line+"\nexpect: 3\njoin: h1\n")
+			path := written(t, line+"\nexpect: 3\njoin: h1\ninsecure-plaintext: true\n")
 			code, _, errs := try(nil, "", "config", "check", "--config", path)
 			if code != 0 || !strings.Contains(errs, "warning: "+path+":1: ") || strings.Count(errs, warning) != 1 {
 				t.Errorf("%s: status %d, %q", line, code, errs)
@@ -28,7 +28,7 @@ func TestForeignSyntaxGetsAWarning(t *testing.T) {
 
 func TestOrdinarySyntaxGetsNoWarning(t *testing.T) {
 	t.Setenv("HOME", "/srv/locks")
-	code, _, errs := try(nil, "", "config", "check", "--name", "h1", "--expect", "3", "--initial", "h1, h2, h3,", "--zone", `"eu-west-1a"`,
+	code, _, errs := try(nil, "", "config", "check", "--insecure-plaintext", "--name", "h1", "--expect", "3", "--initial", "h1, h2, h3,", "--zone", `"eu-west-1a"`,
 		"--join", "[::1]:7946,[::1]", "--data-dir", "$HOME/data", "--metrics-locks", "jobs=cron/*")
 	if code != 0 || errs != "" {
 		t.Errorf("status %d, %q", code, errs)

@@ -48,7 +48,7 @@ func TestMetricsLocksMistakes(t *testing.T) {
 			}
 		}
 	}
-	if code, _, errs := try(nil, "", "config", "check", "--metrics-locks", "a=^jobs/.*"); code != 0 || !strings.Contains(errs, "the only wildcards are") {
+	if code, _, errs := try(nil, "", "config", "check", "--expect", "1", "--metrics-locks", "a=^jobs/.*"); code != 0 || !strings.Contains(errs, "the only wildcards are") {
 		t.Errorf("a regular expression: status %d, %s", code, errs)
 	}
 }

@@ -53,15 +53,14 @@ func (f *flags) warnOfDeniedFiles(s *pflag.FlagSet, settingsFile string) (denied
 	return denied
 }
 
-// agentGroup returns the group in which the agent is expected to run. Root checks the settings on
-// behalf of the service.
-func (f *flags) agentGroup() int {
+// serviceGroup returns the service's group if root checks the settings on its behalf, and else 0.
+func (f *flags) serviceGroup() int {
 	if os.Geteuid() == 0 && !f.opt.Dev {
 		if who, err := credentialOf(serviceUser); err == nil {
 			return int(who.Gid)
 		}
 	}
-	return os.Getegid()
+	return 0
 }
 
 // access is a way to use a file, with the option of test(1) that checks it.

@@ -178,7 +178,7 @@ func TestHomeFolder(t *testing.T) {
 			t.Errorf("%s: %d, %s", path, code, errs)
 		}
 	}
-	if code, _, errs := try(nil, "", "config", "check", "--data-dir", "/srv/${NAME}"); code != 0 || !strings.Contains(errs, "variables are not replaced here") {
+	if code, _, errs := try(nil, "", "config", "check", "--expect", "1", "--data-dir", "/srv/${NAME}"); code != 0 || !strings.Contains(errs, "variables are not replaced here") {
 		t.Errorf("%d, %s", code, errs)
 	}
 	state(t, "~/x") // earlier releases made a directory with this name
