@@ -143,7 +143,7 @@ func TestWaitingFounderHasStarted(t *testing.T) {
 	}
 	needs.Programs(t, needs.Systemd...)
 	h := bootUnconfigured(t)
-	h.write("/etc/raftlock/sidecar.yaml", "{name: alone, bind: 127.0.0.1, expect: 1, join-only: false, join: [10.0.0.2]}")
+	h.write("/etc/raftlock/sidecar.yaml", "{name: alone, bind: 127.0.0.1, expect: 1, join-only: false, join: [10.0.0.2], insecure-plaintext: true}")
 	h.must("systemctl", "start", "raftlock")
 	h.await(`waiting up to 60 s.*10\.0\.0\.2.*unreachable`, "raftlock", "status", "--want", "alive")
 	started := h.show("WatchdogTimestampMonotonic")

@@ -11,6 +11,7 @@ cat >/etc/raftlock/sidecar.yaml <<-YAML
 	expect: 1
 	join-only: false
 	initial: [host1]
+	insecure-plaintext: true
 	audit-log: /var/log/raftlock/audit.log
 YAML
 # The test measures times, so other tests must not take the CPU from this host.
