@@ -29,6 +29,7 @@
 //     logged.
 //   - If there is a Guard, only agents that it accepts take part. A connection has 5 s to
 //     authenticate, and at most 128 may be unauthenticated at a time.
+//   - Serf and memberlist get only the kinds of messages that agents send, even from a holder of the key.
 //   - ForeignTargets names the join targets that answer, but do not belong to this cluster.
 //
 // # What it does not promise

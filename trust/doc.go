@@ -17,7 +17,7 @@
 // # What it promises
 //
 //   - Without a key, nobody connects to an agent as an agent, reads what agents send to each
-//     other, or changes it.
+//     other, or changes it. An agent that has no key itself works with nobody, unless it allows plaintext.
 //   - Somebody who records the traffic and gets the key later can read the gossip packets, but
 //     not the connections.
 //   - When a key is deleted from the file, the connections authenticated with it are closed.
@@ -30,9 +30,7 @@
 //     the network can also redirect a connection to another agent, so the inner protocols name the
 //     intended server.
 //   - It does not limit a program that has a key. That can exhaust an agent's memory with calls of 4 MiB,
-//     gossip states of 40 MB and log entries of any size, on any number of connections. It can also
-//     crash an agent with one gossip message, because memberlist v0.6.0 does not limit decompression and
-//     trusts some lengths. Certificates do not prevent that: a UDP packet needs only the key.
+//     gossip states of 32 MiB and log entries of any size, on any number of connections.
 //   - A recorded gossip packet can be replayed while its key is in use. memberlist has no replay
 //     protection, although its incarnation numbers make agents ignore most old packets. But an
 //     agent that has left or restarted can appear in the list of agents again, or be suspected,

@@ -50,7 +50,7 @@ func TestStatusNamesWrongSettings(t *testing.T) {
 }
 
 func TestStatusNamesAnotherInitial(t *testing.T) {
-	a, b := alone(t), alone(t)
+	a, b := inPlaintext(t), inPlaintext(t)
 	a.Dev, a.JoinOnly, a.Name, a.Initial = false, true, "a", []string{"a"}
 	b.Dev, b.JoinOnly, b.Name, b.Initial = false, true, "b", []string{"b"}
 	b.Join = []string{startToJoin(t, a)}
