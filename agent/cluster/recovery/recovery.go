@@ -10,7 +10,6 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/consensus"
-	"github.com/raftlock/raftlock/internal/throttle"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -92,7 +91,6 @@ type Recovery struct {
 	withheld atomic.Bool
 	// childLeads is true if a child had a leader when WatchRivals last looked.
 	childLeads atomic.Bool
-	warnings   throttle.Lines
 
 	// Each of these is a cluster id, or "". See RivalFound and HearRival.
 	rivalFound, rivalHeard atomic.Value
@@ -115,7 +113,7 @@ func New(cfg Config) (*Recovery, error) {
 	}
 	return &Recovery{
 		cfg: cfg, writing: make(chan struct{}, 1), changed: make(chan struct{}, 1), learned: make(chan struct{}, 1),
-		warnings: throttle.Lines{Interval: time.Minute}, rec: rec, known: rec.successors(),
+		rec: rec, known: rec.successors(),
 	}, nil
 }
 

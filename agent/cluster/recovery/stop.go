@@ -37,6 +37,7 @@ func (r *Recovery) Stopped() bool { return r.stoppedBy() != "" }
 // the agent must stop, and nil when ctx ends.
 func (r *Recovery) Obey(ctx context.Context) error {
 	suspended := false // the server ran until Obey stopped it
+	unsaved := false   // the last save has failed
 	for {
 		if child := r.stoppedBy(); child != "" && r.cfg.Raft.Node() != nil {
 			r.cfg.Log.Error(replacedHeadline, key.Cluster, child, "advice", r.replacedAdvice(child))
@@ -46,7 +47,11 @@ func (r *Recovery) Obey(ctx context.Context) error {
 				return fmt.Errorf("stop the old cluster's Raft server: %w", err)
 			}
 		}
-		saved := r.saveSuccessors()
+		err := r.saveSuccessors()
+		if err != nil && !unsaved {
+			r.cfg.Log.Warn("cannot save the id of the recovered cluster", key.Error, err)
+		}
+		unsaved = err != nil
 		if suspended && !r.Stopped() {
 			suspended = false
 			r.withheld.Store(false)
@@ -57,7 +62,7 @@ func (r *Recovery) Obey(ctx context.Context) error {
 		r.cfg.Raft.Outrank()
 
 		var again <-chan time.Time
-		if !saved || r.Stopped() || len(r.successors().at(stageDisowned)) > 0 {
+		if unsaved || r.Stopped() || len(r.successors().at(stageDisowned)) > 0 {
 			again = time.After(watchInterval)
 		}
 		select {
@@ -69,17 +74,13 @@ func (r *Recovery) Obey(ctx context.Context) error {
 	}
 }
 
-// saveSuccessors reports whether all that this agent knows is on its disk.
-func (r *Recovery) saveSuccessors() bool {
+// saveSuccessors puts all that this agent knows on its disk.
+func (r *Recovery) saveSuccessors() error {
 	rec, known := r.record(), r.successors()
 	if slices.Equal(rec.successors(), known) {
-		return true
+		return nil
 	}
-	err := r.update(func(rec *record) error { rec.keep(known); return nil })
-	if err != nil && r.warnings.Allow("successors") {
-		r.cfg.Log.Warn("cannot save the id of the recovered cluster", key.Error, err)
-	}
-	return err == nil
+	return r.update(func(rec *record) error { rec.keep(known); return nil })
 }
 
 // resume starts the Raft server that Obey has stopped, unless a leader has had it started already.
