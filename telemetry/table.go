@@ -146,7 +146,7 @@ var table = []Metric{
 	{acquireTotal, Counter, "", []Label{{"outcome", outcomes}},
 		"Finished acquires of this agent's applications, by outcome; granted counts the locks they got. " +
 			"An acquire is counted once, when the application gets the answer, however often it was repeated on the way. " +
-			"An acquire by the owner that already holds the lock counts as a renewal, not here. " +
+			"A repeat of a granted plain acquire counts as a renewal, not here. " +
 			"One that is given up while this agent reaches no leader counts as error, not as cancelled."},
 	{releaseTotal, Counter, "", []Label{{"how", hows}},
 		"Holds of this agent's applications that ended, by cause. A hold that reaches its maximum time is lost. " +
@@ -154,7 +154,7 @@ var table = []Metric{
 			"A plain hold whose TTL ran out is not counted."},
 	{renewTotal, Counter, "", nil,
 		"Renewals that moved a hold's deadline: one for each session with holds and each answered heartbeat, one for each change of TTL, " +
-			"and one for each plain renewal, including an acquire by the holder."},
+			"and one for each plain renewal, including a repeated acquire."},
 	{activeCount, Gauge, "", nil,
 		"Current holds of this agent's applications. A plain hold counts at the agent where it was last acquired or renewed; " +
 			"if it is renewed at another agent, the earlier one counts it too, until the deadline that it knows."},

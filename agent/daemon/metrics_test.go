@@ -222,7 +222,7 @@ func plainMoves(t *testing.T, socket string) {
 	defer func() { _ = conn.Close() }()
 	c := api.NewRaftLockClient(conn)
 	acquire := func(owner string) error {
-		_, err := c.Acquire(t.Context(), &api.AcquireRequest{Lock: "plain", Owner: owner})
+		_, err := c.Acquire(t.Context(), &api.AcquireRequest{Lock: "plain", Owner: owner, RequestId: "r"})
 		return err
 	}
 	for _, step := range []struct {
@@ -235,7 +235,7 @@ func plainMoves(t *testing.T, socket string) {
 			`lock_acquire_total{outcome="granted"}`: 1, "lock_active_count": 1, "lock_renew_total": 0,
 			`raftlock_rpc_total{code="OK",rpc="raftlock.v1.RaftLock/Acquire"}`: 1,
 		}},
-		{"acquire by the holder", func() error { return acquire("me") }, false, map[string]float64{"lock_renew_total": 1}},
+		{"the same acquire again", func() error { return acquire("me") }, false, map[string]float64{"lock_renew_total": 1}},
 		{"acquire by another", func() error { return acquire("you") }, true, map[string]float64{
 			`lock_acquire_total{outcome="held"}`: 1,
 		}},

@@ -21,13 +21,16 @@ const ownerWarningEvery = time.Minute
 type Age int32
 
 const (
-	// AgeUnknown: too few members have connected to tell.
-	AgeUnknown Age = iota
+	// AgeSettled: the cluster has the newest version, or is being upgraded.
+	AgeSettled Age = iota
+	// AgeUnknown: too few members have connected to tell. That lasts some seconds at most.
+	AgeUnknown
 	// AgeNew: only absent members delay the version, and no rollback is possible.
 	AgeNew
-	// AgeSettled: the cluster has the newest version, or is being upgraded.
-	AgeSettled
 )
+
+// agePause is how long an owner's second acquire waits before the leader looks at the cluster's age again.
+const agePause = 50 * time.Millisecond
 
 // AnnounceAge tells the leader the cluster's age. In a new cluster, it refuses an owner's second acquire itself.
 func (l *Leader) AnnounceAge(a Age) { l.age.Store(int32(a)) }
@@ -47,20 +50,35 @@ func identified(p *linkpb.Propose) *command.Command {
 
 // prepareAcquire returns the proposal of a plain acquire with a check that takes the id away again below
 // version 5. sent is the command as the agent has sent it.
-func (l *Leader) prepareAcquire(p consensus.Proposal, sent *command.Command) consensus.Proposal {
+func (d *downlink) prepareAcquire(p consensus.Proposal, sent *command.Command) consensus.Proposal {
+	l, c, check, done := d.leader, p.Command, p.Check, p.Done
+	identified, undecided := c.Kind, false
 	p.First = Age(l.age.Load()) != AgeSettled // the check may have to see the owner's previous acquire
-	c, check := p.Command, p.Check
 	p.Check = func(s *fsm.State) (refusal *command.Result) {
 		if s.Version() < command.VersionSafeDefaults {
 			c.Kind = sent.Kind
-			if Age(l.age.Load()) == AgeNew {
+			if age := Age(l.age.Load()); age != AgeSettled {
 				refusal = s.RefuseSecondAcquire(c)
+				undecided = refusal != nil && age == AgeUnknown
 			}
 		}
 		if refusal == nil && check != nil {
 			return check(s)
 		}
 		return refusal
+	}
+	p.Done = func(r *command.Result, err error) {
+		if !undecided {
+			done(r, err)
+			return
+		}
+		c.Kind, undecided = identified, false
+		time.AfterFunc(agePause, func() {
+			if d.propose(p) != nil {
+				done(nil, consensus.ErrNotLeading)
+				d.Close() // the agent sends it again on its next link
+			}
+		})
 	}
 	return p
 }

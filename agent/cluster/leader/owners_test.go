@@ -83,6 +83,19 @@ func TestNewClusterRefusesASecondAcquireBelowVersion5(t *testing.T) {
 	})
 }
 
+// Until the leader knows the cluster's age, it neither refuses a second acquire nor applies it.
+func TestSecondAcquireWaitsForTheClustersAge(t *testing.T) {
+	for age, want := range map[Age]command.Code{AgeNew: command.Code_CODE_HELD, AgeSettled: command.Code_CODE_OK} {
+		withTenants(t, func(t *testing.T, v *voter) {
+			v.leader.AnnounceAge(AgeUnknown)
+			a := v.host("a")
+			a.ok(a.plain("x"))
+			time.AfterFunc(time.Second, func() { v.leader.AnnounceAge(age) })
+			a.want(want, a.plain("x"))
+		})
+	}
+}
+
 func TestWaitBehindItsOwnerCostsNoEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newVoter(t)

@@ -7,8 +7,11 @@
 //   - call.go begins, limits and ends requests. send.go sends and resends them, and handles their answers.
 //   - acquire.go has acquires, which may wait. Each wait has a short lease, which the agent renews
 //     until the lock is granted or the caller gives up (design section 6 and decision 0015).
-//   - names.go gives each wait its id in the Raft log, and cancel.go cancels waits.
+//   - names.go gives each acquire and each wait its id in the Raft log, and cancel.go cancels waits.
 //   - release.go keeps a release whose caller has gone from ending a later hold.
+//
+// From cluster version 5, a release with the token of an exclusive hold or a permit cannot end a later
+// hold, and is not dropped. The rest of this comment is about other releases.
 //
 // A late release cannot end a later hold if both requests come directly to this agent's Unix socket,
 // and the caller has closed the release's connection first. It is also enough that the release call of

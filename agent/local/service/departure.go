@@ -42,36 +42,45 @@ func hasGone(request context.Context, by plain.Releaser) bool {
 	return gone
 }
 
-// orphansMax limits the releases that go on without a caller. It leaves half of package plain's
-// limit for releases and renewals to callers that wait.
-const orphansMax = 4096
-
-// orphans has the releases that go on without a caller.
-type orphans struct {
-	mu  sync.Mutex // guards all
-	all map[orphan]struct{}
+// unfinished reports whether a release has failed only for lack of time or room. Its read times out a little before ctx.
+func unfinished(ctx context.Context, err error) bool {
+	deadline, _ := ctx.Deadline()
+	return err != nil && (ctx.Err() != nil || time.Until(deadline) <= answerMargin || isFor(err, api.Reason_REASON_QUEUE_FULL))
 }
 
-type orphan struct {
+// lingeringPause is the time between two attempts of a release that has no caller.
+const lingeringPause = 250 * time.Millisecond
+
+// lingeringMax limits the releases that go on without a caller. It leaves half of package plain's
+// limit for releases and renewals to callers that wait.
+const lingeringMax = 4096
+
+// lingeringReleases has the releases that go on without a caller.
+type lingeringReleases struct {
+	mu  sync.Mutex // guards all
+	all map[lingeringRelease]struct{}
+}
+
+type lingeringRelease struct {
 	lock, owner string
 	token       uint64
 }
 
 // add reports whether x is new, and whether there is room for it. If both are true, it adds x.
-func (o *orphans) add(x orphan) (isNew, fits bool) {
+func (o *lingeringReleases) add(x lingeringRelease) (isNew, fits bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if _, have := o.all[x]; have || len(o.all) >= orphansMax {
+	if _, have := o.all[x]; have || len(o.all) >= lingeringMax {
 		return !have, false
 	}
 	if o.all == nil {
-		o.all = map[orphan]struct{}{}
+		o.all = map[lingeringRelease]struct{}{}
 	}
 	o.all[x] = struct{}{}
 	return true, true
 }
 
-func (o *orphans) remove(x orphan) {
+func (o *lingeringReleases) remove(x lingeringRelease) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	delete(o.all, x)
@@ -80,21 +89,24 @@ func (o *orphans) remove(x orphan) {
 // finishRelease goes on with a release that names a token and has lost its caller, until a leader answers or the
 // agent stops.
 func (s *API) finishRelease(request context.Context, q *api.ReleaseRequest) {
-	x := orphan{q.Lock, q.Owner, q.Token}
-	if isNew, fits := s.orphans.add(x); !fits {
+	x := lingeringRelease{q.Lock, q.Owner, q.Token}
+	if isNew, fits := s.lingering.add(x); !fits {
 		if isNew {
 			s.logAbandoned(q.Lock, q.Owner)
 		}
 		return
 	}
 	s.serving.Go(func() {
-		defer s.orphans.remove(x)
+		defer s.lingering.remove(x)
 		by := plain.Releaser{Departure: func() (uint64, bool) { return 0, true }}
 		for again := true; again; {
 			ctx, cancel := bounded(context.WithoutCancel(request))
 			_, err := s.release(ctx, q, by)
-			again = err != nil && ctx.Err() != nil
+			again = unfinished(ctx, err)
 			cancel()
+			if again {
+				time.Sleep(lingeringPause)
+			}
 		}
 	})
 }

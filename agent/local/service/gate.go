@@ -32,7 +32,7 @@ type demand struct {
 	lock    string // one connection's requests for a lock keep their order, unless they are late
 	places  int
 	lasting bool // it may wait for other clients, and not only for the leader
-	renews  bool // it is an acquire by the holder
+	renews  bool // it repeats an acquire that was granted
 }
 
 // shortRequest returns the demand of a request that waits only for the leader.

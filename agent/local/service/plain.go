@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -21,6 +20,7 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/plainowner"
 	"github.com/raftlock/raftlock/lease"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/measure"
@@ -40,9 +40,6 @@ const (
 	// applied. Only then does it know whether the request had any effect.
 	plainCancelTimeout = 5 * time.Second
 	requestIDBytes     = 16
-	// An owner that the agent makes has this prefix, and so many bytes of a hash.
-	madeOwnerPrefix = "auto-"
-	madeOwnerBytes  = 12
 )
 
 // Acquire takes a lock for a caller without a session. A repeat with the same request id gets the
@@ -157,8 +154,7 @@ func (s *API) completed(q *api.AcquireRequest) (*api.AcquireRequest, error) {
 		q.RequestId = hex.EncodeToString(b[:])
 	}
 	if q.Owner == "" {
-		sum := sha256.Sum256([]byte("owner\x00" + q.RequestId)) // owners are public, and the id would get a reader the hold
-		q.Owner = madeOwnerPrefix + hex.EncodeToString(sum[:madeOwnerBytes])
+		q.Owner = plainowner.Of(q.RequestId)
 	}
 	return q, nil
 }
@@ -285,7 +281,7 @@ func (s *API) Release(ctx context.Context, q *api.ReleaseRequest) (*api.ReleaseR
 	lingering, cancel, by := s.releaser(ctx, q)
 	defer cancel()
 	out, err := s.release(lingering, q, by)
-	if err != nil && lingering.Err() != nil && q.Token != 0 && hasGone(ctx, by) {
+	if q.Token != 0 && unfinished(lingering, err) && hasGone(ctx, by) {
 		s.finishRelease(ctx, q)
 	}
 	return out, err

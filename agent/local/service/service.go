@@ -156,7 +156,7 @@ type API struct {
 	gates   sync.Map   // the *gates of each identity that has made a request
 
 	abandoned throttle.Lines // for logAbandoned
-	orphans   orphans
+	lingering lingeringReleases
 
 	asking       sync.Mutex // guards the next two
 	cluster      *cluster   // the leader request in flight for Status, or nil
