@@ -86,8 +86,8 @@ func checkPatterns(t *testing.T, o Options) {
 	}
 	defer func() { _ = conn.Close() }()
 	client := api.NewRaftLockClient(conn)
-	for range 2 { // the second one is a renewal
-		if _, err := client.Acquire(ctx, &api.AcquireRequest{Lock: "plain", Owner: "o", TtlNanos: new(uint64(time.Minute))}); err != nil {
+	for range 2 { // the second one is a repeat
+		if _, err := client.Acquire(ctx, &api.AcquireRequest{Lock: "plain", Owner: "o", RequestId: "r", TtlNanos: new(uint64(time.Minute))}); err != nil {
 			t.Fatal(err)
 		}
 		await("plain", 1, some)

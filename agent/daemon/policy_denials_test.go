@@ -46,13 +46,13 @@ func TestDenialsAreLogged(t *testing.T) {
 			}
 		}
 	}
-	if reason := r.post(false, "acquire", "held", "o"); reason != "" {
+	if reason := r.acquireOnce("held", "o"); reason != "" {
 		t.Fatalf("the first acquire failed with %s", reason)
 	}
 	r.change("rules:\n- {locks: plain, who: anyone, may: []}\n- {locks: session, who: anyone, may: []}\n- {locks: asked, who: anyone, may: []}\n")
 	me := fmt.Sprintf("user=uid:%d ", os.Geteuid())
 
-	if reason := r.post(false, "acquire", "held", "o"); reason != "" {
+	if reason := r.acquireOnce("held", "o"); reason != "" {
 		t.Errorf("the renewal failed with %s", reason)
 	}
 	if _, err := r.client().List(r.ctx, &api.ListRequest{}); err != nil {

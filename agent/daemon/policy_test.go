@@ -97,6 +97,13 @@ func (r *ruled) post(overTCP bool, verb, lock, owner string) string {
 	return reason
 }
 
+// acquireOnce sends an acquire that is the same one whenever it has the same lock and owner.
+func (r *ruled) acquireOnce(lock, owner string) string {
+	r.t.Helper()
+	reason, _ := r.request(false, "POST", "/locks/acquire", fmt.Sprintf(`{"key": %q, "owner": %q, "ttl": "1m", "request_id": "r"}`, lock, owner))
+	return reason
+}
+
 func (r *ruled) client() api.RaftLockClient { return api.NewRaftLockClient(r.connect(r.opt.Socket)) }
 
 func (r *ruled) connect(socket string) *grpc.ClientConn {
@@ -328,7 +335,7 @@ func TestListsHideNames(t *testing.T) {
 func TestOwnersNamesOpenNothing(t *testing.T) {
 	const mine = "rules:\n- who: ME\n  may: take\n"
 	r := underPolicy(t, mine)
-	if reason := r.post(false, "acquire", "x", "bank"); reason != "" {
+	if reason := r.acquireOnce("x", "bank"); reason != "" {
 		t.Fatal(reason)
 	}
 	for _, verb := range []string{"renew", "release", "acquire"} {
@@ -343,8 +350,18 @@ func TestOwnersNamesOpenNothing(t *testing.T) {
 			}
 		}
 	}
+	for _, verb := range []string{"renew", "release"} {
+		for _, token := range []int{1, 2} {
+			if reason, answer := r.request(true, "POST", "/locks/"+verb, fmt.Sprintf(`{"key": "x", "version": %d}`, token)); reason != "NOT_HELD" || strings.Contains(answer, "bank") {
+				t.Errorf("%s by token %d over TCP: %s", verb, token, answer)
+			}
+		}
+	}
 	r.change("rules:\n- who: anyone\n  may: []\n")
-	for _, verb := range []string{"renew", "acquire", "release"} {
+	if repeat, second := r.acquireOnce("x", "bank"), r.post(false, "acquire", "x", "bank"); repeat != "" || second != "DENIED" {
+		t.Errorf("a repeat got %q, and a second acquire %q", repeat, second)
+	}
+	for _, verb := range []string{"renew", "release"} {
 		if reason := r.post(false, verb, "x", "bank"); reason != "" {
 			t.Errorf("%s what it holds: %s", verb, reason)
 		}
@@ -358,7 +375,7 @@ func TestOwnersNamesOpenNothing(t *testing.T) {
 func TestOwnersOfPermitsKeepThem(t *testing.T) {
 	r := underPolicy(t, "rules:\n- who: anyone\n  may: take\n")
 	ask := func(overTCP bool, verb, owner string) string {
-		reason, _ := r.request(overTCP, "POST", "/locks/"+verb, fmt.Sprintf(`{"key": "x", "owner": %q, "ttl": "1m", "permits": 2}`, owner))
+		reason, _ := r.request(overTCP, "POST", "/locks/"+verb, fmt.Sprintf(`{"key": "x", "owner": %q, "ttl": "1m", "permits": 2, "request_id": "r"}`, owner))
 		return reason
 	}
 	owners := map[string]bool{"web": true, "bank": false} // the value says who is the user: one over TCP, or this process
@@ -387,7 +404,7 @@ func TestOwnersOfPermitsKeepThem(t *testing.T) {
 }
 
 // The locks of one user count together, on whatever way it has asked for them. What it has
-// already is renewed, even by acquiring it again.
+// already can be renewed, and its acquire repeated.
 func TestQuotaOnEveryWay(t *testing.T) {
 	r := underPolicy(t, `rules:
 - who: anyone
@@ -410,7 +427,7 @@ quotas:
 	if err != nil {
 		t.Fatal(err)
 	}
-	if reason := r.post(false, "acquire", "ci/2", "me"); reason != "" {
+	if reason := r.acquireOnce("ci/2", "me"); reason != "" {
 		t.Fatal(reason)
 	}
 	full := func(want string) {
@@ -424,10 +441,11 @@ quotas:
 		}
 	}
 	full("LIMIT")
-	for _, verb := range []string{"acquire", "renew"} {
-		if reason := r.post(false, verb, "ci/2", "me"); reason != "" {
-			t.Errorf("%s what it holds: %s", verb, reason)
-		}
+	if repeat, renewal := r.acquireOnce("ci/2", "me"), r.post(false, "renew", "ci/2", "me"); repeat != "" || renewal != "" {
+		t.Errorf("a repeat got %q, and a renewal %q", repeat, renewal)
+	}
+	if reason := r.post(false, "acquire", "ci/2", "me"); reason != "LIMIT" {
+		t.Errorf("a second acquire: %q", reason)
 	}
 	if reason := r.post(false, "acquire", "other", "me"); reason != "" {
 		t.Errorf("another lock: %s", reason)
