@@ -18,7 +18,7 @@ import (
 type ServerID = raft.ServerID
 
 // Config is the configuration of a Node. Start from DefaultConfig and set every field that it
-// leaves empty. Only DiskDelay, Metrics, Changes, BeforeApply, Observe and Confirmed are optional.
+// leaves empty. Only TokensFromOne, DiskDelay, Metrics, Changes, BeforeApply, Observe and Confirmed are optional.
 type Config struct {
 	// Config configures the server of the Raft library: its id, transport, stores and timeouts.
 	hraft.Config
@@ -50,10 +50,13 @@ type Config struct {
 	// have confirmed its leadership with a quorum after this node was opened.
 	LeaderApplied func() uint64
 
-	// Wall is the wall clock. It timestamps entries, for display only. After a possible disk
-	// restore, it also provides a lower limit for fencing tokens (Node.jumpTokens) and an unused
-	// Raft term (Node.leap).
+	// Wall is the wall clock. It timestamps entries, for display only. In a new cluster, and after a
+	// possible disk restore, it also provides a lower limit for fencing tokens (Node.jumpTokens). After
+	// a restore, it provides an unused Raft term too (Node.leap).
 	Wall func() time.Time
+	// TokensFromOne lets a new cluster's tokens begin at 1 instead of the clock. It is for throwaway
+	// clusters, which replace no other.
+	TokensFromOne bool
 	// Random returns a random number below n, which varies jumps of the tokens and leaps of the term. It must not
 	// repeat itself after a restore; the default uses crypto/rand. Calls may be concurrent.
 	Random func(n uint64) uint64

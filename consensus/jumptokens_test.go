@@ -14,6 +14,71 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
+// clockToken returns the clock's value as a token.
+func clockToken() uint64 {
+	now := time.Now()
+	return uint64(now.Unix())<<21 + uint64(now.Nanosecond())<<21/1e9
+}
+
+// One cluster after another is founded, within a second if it can. An ordinary election does not jump.
+func TestNewClusterBeginsAtTheClock(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		var last uint64
+		for _, voters := range []int{1, 1, 3, 3} {
+			c := newCluster(t, voters, 0, func(cfg *Config) { cfg.TokensFromOne = false })
+			lead, l := c.leader()
+			token := mustPropose(t, l, "a")
+			time.Sleep(time.Millisecond)
+			if now := clockToken(); token <= last || token > now || token < now-tokensPerSecond {
+				t.Errorf("%d voters begin with token %d, after %d and at the clock %d", voters, token, last, now)
+			}
+			if last = token; voters > 1 {
+				c.stop(lead)
+				_, l = c.leader(lead)
+				if last = mustPropose(t, l, "b"); last != token+1 {
+					t.Errorf("after an election, token %d follows %d", last, token)
+				}
+			}
+			c.close()
+		}
+	})
+}
+
+// The disks are set back to copies from several restarts ago. Then the same happens with a clock that is set back too.
+func TestRevertedDisksJumpToTheClock(t *testing.T) {
+	for _, voters := range []int{1, 3} {
+		bubble(t, func(t *testing.T) {
+			c := newClusterWith(t, voters, new(wallClock))
+			defer c.close()
+			lead, l := c.leader()
+			raise := &command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: command.VersionSafeDefaults}}}
+			raised := make(chan error, 1)
+			if err := l.Propose(Proposal{Command: raise, Done: func(_ *command.Result, err error) { raised <- err }}); err != nil || <-raised != nil {
+				t.Fatalf("%s cannot raise the version", lead.id)
+			}
+			last := mustPropose(t, c.restart(0, nil), "first")
+			time.Sleep(time.Second)
+			copies := []map[*member]*rafttest.Disk{c.images(t), c.images(t), c.images(t)}
+			for i, disks := range []map[*member]*rafttest.Disk{nil, nil, copies[0], nil} {
+				token := mustPropose(t, c.restart(0, disks), fmt.Sprint("lock", i))
+				time.Sleep(time.Millisecond)
+				if now := clockToken(); token <= last || token > now {
+					t.Errorf("%d voters, restart %d: token %d follows %d, at the clock %d", voters, i, token, last, now)
+				}
+				last = token
+			}
+			stopped, tune := time.Now(), c.tune
+			c.tune = func(cfg *Config) {
+				tune(cfg)
+				cfg.Wall = func() time.Time { return stopped }
+			}
+			if a, b := mustPropose(t, c.restart(0, copies[1]), "x"), mustPropose(t, c.restart(0, copies[2]), "x"); a == b {
+				t.Errorf("%d voters give out token %d twice", voters, a)
+			}
+		})
+	}
+}
+
 // A sole voter boots with a wrong clock. Its tokens cannot jump, and the warning must blame the clock.
 func TestRefusedJumpNamesTheClock(t *testing.T) {
 	for year, says := range map[int]string{1970: "too far ahead of this host's clock", 2200: "clock is too far in the future"} {

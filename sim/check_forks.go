@@ -132,7 +132,8 @@ func branches(a, b *treeEntry) (ofA, ofB []*treeEntry) {
 	return ofA, ofB
 }
 
-func (e *treeEntry) jumps() bool { return e.token-e.parent.token >= command.TokenJump }
+// jumps reports whether the tokens jump at e. The shortest jump is one second of the clock, more than any entry grants.
+func (e *treeEntry) jumps() bool { return e.token-e.parent.token >= 1<<21 }
 
 // excuse returns why the grant at the end of a branch came without a jump, or "" if there is no admitted cause.
 func (c *forkCheck) excuse(branch []*treeEntry) string {
