@@ -9,28 +9,23 @@ import (
 	"github.com/raftlock/raftlock/consensus"
 )
 
-// All voters restart, and are then restored from backups that know nothing of that jump. Their tokens go on rising,
-// although the forgotten jump had the best of luck, and the next one has the worst.
+// All voters restart, and are then restored from backups that know nothing of those jumps. Their tokens go on rising,
+// although the forgotten jumps had the best of luck, and the next one has the worst.
 func TestStoryRestoredVotersRaiseTokens(t *testing.T) {
-	// The clock needs this long to get past the counter's smallest jump, and all that chance can add to it.
-	const catchUp = (1<<19 + 1<<15 + 1) * time.Second
 	for _, voters := range []int{1, 3} {
-		for name, wait := range map[string]struct{ beforeJump, afterJump time.Duration }{
-			"the forgotten jump is 64 s old":   {catchUp, 64 * time.Second},
-			"the clock has only just got past": {0, catchUp},
-		} {
-			t.Run(fmt.Sprintf("%d voters, %s", voters, name), func(t *testing.T) {
+		for _, restarts := range []int{1, 3} {
+			t.Run(fmt.Sprintf("%d voters, %d restarts", voters, restarts), func(t *testing.T) {
 				var lucky atomic.Bool
 				story(t, func(c *Cluster) {
-					c.tokenAfterRestart("before the backup", nil) // the counter jumps to the clock
+					forgotten := c.tokenAfterRestart("before the backup", nil)
 					backups := make(map[*Member]*Backup)
 					for _, m := range c.Voters {
 						backups[m] = m.Host.Disk.Backup()
 					}
-					stepWalls(c.Voters, wait.beforeJump)
 					lucky.Store(true)
-					forgotten := c.tokenAfterRestart("forgotten", nil)
-					stepWalls(c.Voters, wait.afterJump)
+					for i := range restarts {
+						forgotten = c.tokenAfterRestart(fmt.Sprint("forgotten", i), nil)
+					}
 					lucky.Store(false)
 					if token := c.tokenAfterRestart("after the restore", backups); token <= forgotten {
 						c.Fatal("token %d follows token %d", token, forgotten)
