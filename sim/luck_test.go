@@ -3,6 +3,8 @@ package sim
 import (
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/consensus"
 )
 
 // A sole voter is restored again and again, and its clock with it. Chance alone would nearly always repeat a token.
@@ -20,5 +22,9 @@ func TestLuckKeepsJumpsApart(t *testing.T) {
 			}
 			used[token] = true
 		}
-	}, func(cfg *ClusterConfig) { cfg.Voters, cfg.Forwarders, cfg.Disasters = 1, 0, true })
+	}, func(cfg *ClusterConfig) {
+		// Jumps meet most often below cluster version 5, while the counter is far behind the clock.
+		cfg.Voters, cfg.Forwarders, cfg.Disasters, cfg.Old = 1, 0, true, true
+		cfg.Consensus = func(cfg *consensus.Config) { cfg.TokensFromOne = true }
+	})
 }

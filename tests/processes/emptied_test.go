@@ -32,7 +32,7 @@ func TestEveryDiskIsLost(t *testing.T) {
 	voter.start()
 	survivor.start()
 	c.whole(2*formTime, 1)
-	token := survivor.plainly("reports", "first") + 1<<52 // a resource may have seen any token
+	token := survivor.plainly("reports", "first") + 1<<50 // a resource may have seen any token
 	pass(20 * time.Second)                                // until then, a new agent syncs with the others anyway
 
 	voter.returnsEmpty()

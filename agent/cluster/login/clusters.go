@@ -20,7 +20,7 @@ type stranded struct {
 // succeeds reports whether the cluster ours may serve the sidecars of the cluster theirs. It may if it is
 // that cluster, was recovered from it, or was restored and the operator has named it among the former ones.
 //
-// The empty cluster that new hosts form before a restore succeeds no other: its fencing tokens begin at 1.
+// The empty cluster that new hosts form before a restore succeeds no other: it knows nothing of their locks.
 func succeeds(ours, theirs string, former []string) bool {
 	continues := func(id string) bool { return id == theirs || membership.Descends(id, theirs) }
 	restored := membership.IsChild(ours)

@@ -12,8 +12,9 @@ import (
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
-// The figures of "When tokens can go back" in docs/backup.md. Tokens jump whenever a majority restarts
-// at once, and a restore or recovery jumps further. Unless there was another restore or recovery, that
+// The figures of "When tokens can go back" in docs/backup.md, for a cluster that makes long jumps: it is ahead of
+// the clock, or below version 5. (Package consensus tests the others.) Tokens jump whenever a majority restarts at once,
+// and a restore or recovery jumps further. Unless there was another restore or recovery, that
 // covers this many restarts:
 //
 //	12  since the backup was saved, or since the recovering host was up to date
