@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/fsm/command"
 )
 
 // All voters restart, and are then restored from backups that know nothing of those jumps. Their tokens go on rising,
@@ -17,7 +18,8 @@ func TestStoryRestoredVotersRaiseTokens(t *testing.T) {
 			t.Run(fmt.Sprintf("%d voters, %d restarts", voters, restarts), func(t *testing.T) {
 				var lucky atomic.Bool
 				story(t, func(c *Cluster) {
-					forgotten := c.tokenAfterRestart("before the backup", nil)
+					c.waitForNewestVersion()
+					forgotten := c.lock(c.open(c.Voters[0], "before the backup", time.Minute), "before the backup").Token
 					backups := make(map[*Member]*Backup)
 					for _, m := range c.Voters {
 						backups[m] = m.Host.Disk.Backup()
@@ -44,6 +46,11 @@ func TestStoryRestoredVotersRaiseTokens(t *testing.T) {
 			})
 		}
 	}
+}
+
+// waitForNewestVersion waits until a new cluster has raised its version, which takes a moment after its first election.
+func (c *Cluster) waitForNewestVersion() {
+	c.Wait(time.Minute, "newest cluster version", func() bool { return c.version() == command.VersionNewest })
 }
 
 // tokenAfterRestart restarts all voters, each from its backup if it has one, and returns the token of a new lock.

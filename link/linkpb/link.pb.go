@@ -4574,6 +4574,8 @@ type RecoveryAnswer struct {
 	// The highest token or attachment that the agent's copy of the state has given out. The numbers
 	// of a new cluster begin above it. It is 0 if the agent has no copy.
 	LastNumber uint64 `protobuf:"varint,8,opt,name=last_number,json=lastNumber,proto3" json:"last_number,omitempty"`
+	// How far recoveries have put that copy's tokens ahead of the clock. A new cluster's lead is longer.
+	TokenLeadSeconds uint64 `protobuf:"varint,16,opt,name=token_lead_seconds,json=tokenLeadSeconds,proto3" json:"token_lead_seconds,omitempty"`
 	// The longest TTL of the sessions in that copy, or for how long a process of the agent's host
 	// may still rely on a lock, if that is longer.
 	LongestTtlNanos uint64 `protobuf:"varint,9,opt,name=longest_ttl_nanos,json=longestTtlNanos,proto3" json:"longest_ttl_nanos,omitempty"`
@@ -4668,6 +4670,13 @@ func (x *RecoveryAnswer) GetChild() string {
 func (x *RecoveryAnswer) GetLastNumber() uint64 {
 	if x != nil {
 		return x.LastNumber
+	}
+	return 0
+}
+
+func (x *RecoveryAnswer) GetTokenLeadSeconds() uint64 {
+	if x != nil {
+		return x.TokenLeadSeconds
 	}
 	return 0
 }
@@ -6739,7 +6748,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x06Follow\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x14\n" +
 	"\x05child\x18\x02 \x01(\tR\x05child\x12\x19\n" +
-	"\bgiven_up\x18\x03 \x01(\bR\agivenUp\"\x81\x03\n" +
+	"\bgiven_up\x18\x03 \x01(\bR\agivenUp\"\xaf\x03\n" +
 	"\x0eRecoveryAnswer\x12\x0e\n" +
 	"\x02ok\x18\x01 \x01(\bR\x02ok\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x120\n" +
@@ -6749,7 +6758,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x10leaderless_nanos\x18\x05 \x01(\x04R\x0fleaderlessNanos\x12\x14\n" +
 	"\x05child\x18\x06 \x01(\tR\x05child\x12\x1f\n" +
 	"\vlast_number\x18\b \x01(\x04R\n" +
-	"lastNumber\x12*\n" +
+	"lastNumber\x12,\n" +
+	"\x12token_lead_seconds\x18\x10 \x01(\x04R\x10tokenLeadSeconds\x12*\n" +
 	"\x11longest_ttl_nanos\x18\t \x01(\x04R\x0flongestTtlNanos\x12\x16\n" +
 	"\x06begins\x18\n" +
 	" \x01(\bR\x06begins\x12\x1f\n" +
