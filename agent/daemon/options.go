@@ -142,6 +142,8 @@ type Options struct {
 	SnapshotInterval time.Duration
 	// Dev: the cluster is this host alone, on loopback.
 	Dev bool
+	// Demo: the agent belongs to a demo, whose tokens begin at 1.
+	Demo bool
 	// test: the agent accepts faults. Only RunTest sets it.
 	test bool
 	// Reached, if not nil, is called once, when the sockets are served and a leader is first

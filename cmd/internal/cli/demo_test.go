@@ -37,6 +37,7 @@ func fakeSidecar() int {
 		f.String(other, "", "")
 	}
 	f.Bool("join-only", true, "")
+	f.Bool("demo", false, "")
 	fails, deaf := f.Bool("fake-fails", false, ""), f.Bool("fake-deaf", false, "")
 	if err := f.Parse(os.Args[1:]); err != nil {
 		return 2

@@ -233,7 +233,7 @@ func (p plan) describe(dir, sidecar string, m member, extra []string) Agent {
 	a.Command = []string{sidecar, "--name", m.name, "--data-dir", filepath.Join(dir, m.name+".data"),
 		"--socket", a.Socket, "--admin-socket", a.Admin, "--key-file", filepath.Join(dir, keyFile), "--bind", m.host,
 		"--gossip-port", strconv.Itoa(gossipPort), "--peer-port", strconv.Itoa(peerPort), "--http", a.HTTP,
-		"--expect", strconv.Itoa(p.Voters), "--join-only=false", "--role", m.role, "--log-format", "json", "--log-level", "info"}
+		"--expect", strconv.Itoa(p.Voters), "--join-only=false", "--demo", "--role", m.role, "--log-format", "json", "--log-level", "info"}
 	if p.Relayed {
 		a.Command = append(a.Command, "--advertise", m.known)
 	}

@@ -212,6 +212,8 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.BoolVar(&o.Dev, "dev", false, "run a one-agent cluster on loopback")
 	s.StringVar(&f.devDir, "dev-dir", "", "directory for the data and sockets of --dev (default: ~/.local/state/raftlock-dev)")
 	s.BoolVar(&f.test, "test", false, "run a temporary agent for an application's tests, until standard input closes; ignores variables and the file")
+	s.BoolVar(&o.Demo, "demo", false, "begin a new cluster's tokens at 1; only raftlock demo sets it")
+	s.Lookup("demo").Hidden = true
 	acceptManyForms(s)
 }
 

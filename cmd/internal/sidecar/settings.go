@@ -27,8 +27,8 @@ const (
 // variable and by a key of the file. The exceptions below only make
 // sense for a single invocation.
 var (
-	notInEnvironment = []string{"help", "version", "test"}
-	notInFile        = []string{"help", "version", "config", "dev", "dev-dir", "test"}
+	notInEnvironment = []string{"help", "version", "test", "demo"}
+	notInFile        = []string{"help", "version", "config", "dev", "dev-dir", "test", "demo"}
 )
 
 // emptyIsAValue is the one setting for which an empty text differs from the default.
