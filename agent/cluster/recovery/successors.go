@@ -31,7 +31,7 @@ type successor struct {
 // successorOf returns what an agent's answer to a survey shows of its cluster.
 func successorOf(a *linkpb.Answer, stage linkpb.Successor_Stage) successor {
 	found := a.GetRecovery()
-	s := successor{ID: a.ClusterId, Stage: stage, LongestTTL: time.Duration(found.GetLongestTtlNanos())}
+	s := successor{ID: a.ClusterId, Stage: stage, LeadSeconds: found.GetTokenLeadSeconds(), LongestTTL: time.Duration(found.GetLongestTtlNanos())}
 	if n := found.GetLastNumber(); n > 0 {
 		s.LastNumber = n | (command.TokenJump - 1) // rounded up, or each grant there would cost a save here
 	}
