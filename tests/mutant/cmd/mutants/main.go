@@ -21,7 +21,8 @@
 //   - No schedule forges a resume, or repeats an open after one: fsm-resume-process,
 //     agent-repeat-restarts, session-attach-confirmed.
 //   - No schedule recovers a cluster, or has sessions while disks lose entries: fsm-jump-attachments,
-//     recover-.
+//     recover-, fsm-reborn-.
+//   - No checker compares tokens with the clock: jump-first, jump-wait, jump-short, jump-order.
 //   - No schedule has thousands of concurrent requests: agent-reader-blocks, agent-upkeep,
 //     session-upkeep, session-resume-room.
 //   - No schedule has an old kernel: session-stream-bound, session-unbound-v, sdk-stream-bound,
