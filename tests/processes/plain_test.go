@@ -246,9 +246,8 @@ func TestCurlKeepsItsPlace(t *testing.T) {
 	c.waiters("place", 2)
 	at.proc.kill()
 	again := other.startCurl("/locks/acquire", "--data", ask)
-	// The wait of the dead agent stays in the queue and keeps the place. When it is
-	// granted, the repeated request is answered too, and its own wait disappears.
-	c.waiters("place", 3)
+	// The repeat takes over the wait that the dead agent has left in the queue.
+	c.waiters("place", 2)
 	other.post("release", `{"key":"place","owner":"one"}`).is(t, 200, "")
 	again.answer(t).is(t, 200, "")
 	other.post("release", `{"key":"place","owner":"two"}`).is(t, 200, "")
