@@ -28,7 +28,7 @@ func TestStoryVoterCatchesUp(t *testing.T) {
 			if n == 3000 {
 				c.Fatal("it is %d of %d, and says nothing", slow.Agent().Node().AppliedIndex(), l.Agent().Node().AppliedIndex())
 			}
-			_, err := c.plainTake(ctx, c.Forwarders[0], "me", "", time.Minute)
+			_, err := c.plainTake(ctx, c.Forwarders[0], "me", "r", time.Minute)
 			c.must("a renewal", err)
 		}
 		if got := slow.Agent().Reach(); got != api.Reason_REASON_OK {

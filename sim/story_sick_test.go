@@ -214,7 +214,7 @@ func TestStoryDisksAreFull(t *testing.T) {
 			c.Fatal("a renewal in a full cluster: %v", r)
 		}
 		if again, err := c.fill(1); err != nil || again[0].Token != held[0].Token {
-			c.Fatal("the holder's acquire in a full cluster: %v", err)
+			c.Fatal("a repeated acquire in a full cluster: %v", err)
 		}
 		at.Host.Restart() // the sessions resume
 		time.Sleep(20 * time.Second)

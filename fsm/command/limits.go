@@ -66,7 +66,7 @@ const (
 	TenthsAll = 10
 	// TickNanos is the time that one Tick represents.
 	TickNanos = 2 * 1000 * 1000 * 1000
-	// PlainRequestsMax limits the waiting requests of one owner for one lock.
+	// PlainRequestsMax limits the request ids of a plain hold, and below version 5 the waits of one owner for one lock.
 	PlainRequestsMax = 64
 
 	// AnswersMax limits the answers that a session has not acknowledged (cached answers and ended

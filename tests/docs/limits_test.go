@@ -48,7 +48,6 @@ func TestLimitsPageIsTheCode(t *testing.T) {
 		"holders of one lock":                                                grouped(command.HoldersMax),
 		"minimum time of a hold":                                             strconv.Itoa(int(time.Duration(command.MinimumNanosMax)/(24*time.Hour))) + " days",
 		"requests that wait for one lock":                                    grouped(command.WaitersMax),
-		"requests of one owner that wait for one lock, without a session":    grouped(command.PlainRequestsMax),
 		"sessions of one user on one host; each lock held or waited for":     grouped(command.SessionsMax),
 		"requests of one session that the cluster has not answered yet":      count("sdk/go/session.go", "unansweredMax"),
 		"processes that share one session":                                   grouped(command.ProcessesMax),
