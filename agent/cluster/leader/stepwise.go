@@ -64,7 +64,7 @@ func (d StepwiseLink) End() { d.leader.unregister(d.downlink) }
 
 // Refuse answers a proposal without the log, as a tenant's guard does.
 func (d StepwiseLink) Refuse(p *linkpb.Propose, code command.Code) {
-	d.answer(p.Id, p.Command, &command.Result{Code: code}, nil, nil, 0)
+	d.answer(p, p.Command, &command.Result{Code: code}, nil, nil, 0)
 }
 
 // LastBeat and AnswerBeat are what answerBeats does before and after a confirm round.
