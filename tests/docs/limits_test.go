@@ -100,7 +100,7 @@ func TestLimitsPageIsTheCode(t *testing.T) {
 // themselves, so users never notice them.
 var insideLimits = []string{
 	"EntryCommandsMax", "EntryBytesMax", "BootIDBytesMax", "AnswersMax", "AnswersHardMax", "AnswersResumeMax", "SinglesMax", "NamedMax", "PageNamedMax", "EndedMax",
-	"TokenJumpMax", "LeadSecondsMax", // the page has the limit of tokens that users see
+	"TokenJumpMax", "LeadSecondsMax",
 }
 
 // Each limit of the state machine must have a row on the page, or be in the list above.
