@@ -9,7 +9,7 @@
 #
 # Not for production as it is: five voters of one machine fail together, found a new cluster
 # whenever their volumes are empty, and have no key.
-# Any program on the network "peers" can take every lock, so keep it internal.
+# Any program on the network "peers" can take every lock, so put nothing else on it.
 # Between machines, give all agents the same key (docs/security.md).
 name: raftlock
 
@@ -84,6 +84,8 @@ services:
 networks:
   peers:
     internal: true
+    # Otherwise the host has an address here too, and each of its users can join as an agent.
+    driver_opts: {com.docker.network.bridge.inhibit_ipv4: "true"}
     ipam: {config: [{subnet: 10.89.7.0/24}]}
 
 volumes: {voter1: {}, voter2: {}, voter3: {}, voter4: {}, voter5: {}, forwarder: {}, socket: {}}

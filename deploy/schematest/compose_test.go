@@ -57,6 +57,9 @@ func TestComposeFile(t *testing.T) {
 	if !p.Networks["peers"].Internal {
 		t.Error("the network of plain text can be reached from outside")
 	}
+	if p.Networks["peers"].DriverOpts["com.docker.network.bridge.inhibit_ipv4"] != "true" {
+		t.Error("the host's users can reach the network of plain text")
+	}
 }
 
 // Both files must find the volumes that a release has filled.
