@@ -46,7 +46,7 @@ func (s *State) RefuseSecondAcquire(c *command.Command) *command.Result {
 func (s *State) refuseOwnerBusy(lock string) *command.Result {
 	return &command.Result{
 		Code: command.Code_CODE_HELD, Holder: s.holderOf(lock), OwnerBusy: true,
-		Detail: "another acquire of this owner holds the lock or waits for it; to keep a lock, renew it, and to repeat an acquire, send its request id",
+		Detail: "another acquire of this owner holds the lock or waits for it (to keep a lock, renew it; to repeat an acquire, send its request id)",
 	}
 }
 

@@ -63,7 +63,7 @@ type RaftLockClient interface {
 	// Watch sends each change of some locks once, in order, until the caller disconnects.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error)
 	// Acquire, Renew and Release are plain requests, without a session. They are safe to repeat
-	// if each acquisition has a new owner. Acquire blocks for up to its wait time, and is cancelled
+	// with the request id or token. Acquire blocks for up to its wait time, and is cancelled
 	// if the caller disconnects. Refused with HELD, NOT_HELD, NOT_OWNER, STALE_TOKEN, INVALID, LIMIT,
 	// RATE_LIMITED, QUEUE_FULL, NO_LEADER, NO_QUORUM.
 	Acquire(ctx context.Context, in *AcquireRequest, opts ...grpc.CallOption) (*AcquireResponse, error)
@@ -257,7 +257,7 @@ type RaftLockServer interface {
 	// Watch sends each change of some locks once, in order, until the caller disconnects.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error
 	// Acquire, Renew and Release are plain requests, without a session. They are safe to repeat
-	// if each acquisition has a new owner. Acquire blocks for up to its wait time, and is cancelled
+	// with the request id or token. Acquire blocks for up to its wait time, and is cancelled
 	// if the caller disconnects. Refused with HELD, NOT_HELD, NOT_OWNER, STALE_TOKEN, INVALID, LIMIT,
 	// RATE_LIMITED, QUEUE_FULL, NO_LEADER, NO_QUORUM.
 	Acquire(context.Context, *AcquireRequest) (*AcquireResponse, error)

@@ -61,7 +61,7 @@ func newRootWith(g *global, commands ...*cobra.Command) *cobra.Command {
 		Short:   "Distributed locks, freed the instant their holder dies",
 		Long:    rootLong,
 		Example: `  raftlock run nightly-report -- ./report.sh
-  token=$(raftlock acquire deploy --owner "deploy-$BUILD" --wait 1m) || exit
+  token=$(raftlock acquire deploy --wait 1m) || exit
   raftlock ls --contested
   raftlock status`,
 		SilenceUsage:  true,

@@ -16,7 +16,7 @@ func upgradeLines(s raftlock.Status) (lines []string) {
 		lines = append(lines, "not finished: see docs/upgrade.md#finish-an-upgrade")
 	}
 	if lacksSafeDefaults(s) {
-		lines = append(lines, "these cures wait for cluster version 5:",
+		lines = append(lines, "these fixes wait for cluster version 5:",
 			"- an owner has one acquire of a plain lock at a time",
 			"- a semaphore stays within its holders' smallest number of permits",
 			"- fencing tokens follow the clock")

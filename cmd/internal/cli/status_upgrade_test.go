@@ -14,7 +14,7 @@ func TestUpgradeLines(t *testing.T) {
 		local, voter, forwarder string // their releases
 		version, possible       uint32
 		first                   string
-		curesWait               bool
+		fixesWait               bool
 	}{
 		{"an old voter", "new", "old", "new", 4, 4, "not finished: n2 runs old", true},
 		{"all are new", "new", "new", "new", 4, 5, finish, true},
@@ -32,7 +32,7 @@ func TestUpgradeLines(t *testing.T) {
 			{Name: "f1", Role: "forwarder", Alive: true, Version: c.forwarder},
 		}})
 		first, rest, _ := strings.Cut(strings.Join(lines, "\n"), "\n")
-		if first != c.first || strings.HasPrefix(rest, "these cures wait") != c.curesWait {
+		if first != c.first || strings.HasPrefix(rest, "these fixes wait") != c.fixesWait {
 			t.Errorf("%s: got %q", c.name, lines)
 		}
 	}
