@@ -86,8 +86,8 @@ func (o *lingeringReleases) remove(x lingeringRelease) {
 	delete(o.all, x)
 }
 
-// finishRelease goes on with a release that names a token and has lost its caller, until a leader answers or the
-// agent stops.
+// finishRelease goes on with a release that names a token, and whose caller has gone or has run out of time.
+// It ends when a leader answers or the agent stops.
 func (s *API) finishRelease(request context.Context, q *api.ReleaseRequest) {
 	x := lingeringRelease{q.Lock, q.Owner, q.Token}
 	if isNew, fits := s.lingering.add(x); !fits {

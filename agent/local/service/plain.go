@@ -281,8 +281,13 @@ func (s *API) Release(ctx context.Context, q *api.ReleaseRequest) (*api.ReleaseR
 	lingering, cancel, by := s.releaser(ctx, q)
 	defer cancel()
 	out, err := s.release(lingering, q, by)
-	if q.Token != 0 && unfinished(lingering, err) && hasGone(ctx, by) {
+	switch {
+	case q.Token == 0 || !unfinished(lingering, err):
+	case hasGone(ctx, by):
 		s.finishRelease(ctx, q)
+	case isFor(err, api.Reason_REASON_NO_LEADER), isFor(err, api.Reason_REASON_NO_QUORUM):
+		s.finishRelease(ctx, q) // so the answer must not say "applied: no"
+		err = s.refusal(errors.Join(plain.ErrUnknown, plain.Unreached(s.a.Reach())), changes)
 	}
 	return out, err
 }
