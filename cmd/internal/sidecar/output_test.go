@@ -108,7 +108,7 @@ func (a *agent) serves() {
 	a.t.Helper()
 	over := time.After(inTime)
 	for {
-		err := a.call("acquire", `{"key":"k","owner":"o","ttl":"30s"}`)
+		err := a.call("acquire", `{"key":"k","owner":"o","request_id":"serves","ttl":"30s"}`)
 		if err == nil {
 			return
 		}
