@@ -264,7 +264,8 @@ func (s *State) plainWait(sess *session, requestID string) *request {
 }
 
 // plainMergeWaits dequeues a plain session's other waits before one is granted. Before version 5 the
-// grant satisfies them all, so the returned wait has all their request ids. From then on, the others have to ask again.
+// grant satisfies them all, so the returned wait has all their request ids. From then on it satisfies only the
+// newest, because a wait that was repeated after its agent's restart has left the older ones behind.
 func (s *State) plainMergeWaits(sess *session, granted *request) *request {
 	waits, _ := s.waitsAndHoldsOf(sess.id)
 	if len(waits) == 1 {
@@ -279,7 +280,7 @@ func (s *State) plainMergeWaits(sess *session, granted *request) *request {
 		}
 	}
 	if s.version >= command.VersionSafeDefaults {
-		return granted
+		return granted.withRequestIDs(waits[len(waits)-1].requestIDs())
 	}
 	slices.Sort(ids)
 	return granted.withRequestIDs(ids)

@@ -222,6 +222,10 @@ func (m *Model) promote(lock string) {
 		}
 		c := q[0]
 		x := m.sessions[c.session]
+		if x.owner != "" && m.version >= 5 { // the grant answers the owner's newest request
+			own := x.sorted()
+			c.requests = own[len(own)-1].requests
+		}
 		for _, o := range q[1:] {
 			if x.owner != "" && o.session == x.id { // before version 5, one grant answers all requests of an owner
 				if m.version < 5 {
