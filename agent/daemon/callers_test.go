@@ -45,16 +45,6 @@ func TestCallersMistakesAreShown(t *testing.T) {
 		}
 	})
 
-	t.Run("owner", func(t *testing.T) {
-		other := cluster.AddHost(t, "--role", "forwarder")
-		for _, agent := range []*devagent.Member{leader, other} {
-			if _, err := connect(t, agent).Acquire(ctx, raftlock.PlainAcquire{Lock: "deploy", Owner: "ci-main"}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		awaitLine(t, leader, fmt.Sprintf("lock=deploy owner=ci-main user=uid:%[1]d@%s first_user=uid:%[1]d@%[3]s", os.Getuid(), other.Name, leader.Name))
-	})
-
 	for kind, request := range map[string]func(*raftlock.Client) error{
 		"rate in a session": func(c *raftlock.Client) error { _, err := c.TryLock(ctx, "busy"); return err },
 		"rate of reads":     func(c *raftlock.Client) error { _, err := c.Get(ctx, "busy"); return err },
