@@ -18,7 +18,7 @@ import (
 type ServerID = raft.ServerID
 
 // Config is the configuration of a Node. Start from DefaultConfig and set every field that it
-// leaves empty. Only TokensFromOne, DiskDelay, Metrics, Changes, BeforeApply, Observe and Confirmed are optional.
+// leaves empty. Only FoundingVersion, TokensFromOne, DiskDelay, Metrics, Changes, BeforeApply, Observe and Confirmed are optional.
 type Config struct {
 	// Config configures the server of the Raft library: its id, transport, stores and timeouts.
 	hraft.Config
@@ -49,6 +49,9 @@ type Config struct {
 	// LeaderApplied returns a leader's applied index, or 0 if none is known yet. That leader must
 	// have confirmed its leadership with a quorum after this node was opened.
 	LeaderApplied func() uint64
+
+	// FoundingVersion returns the cluster version with which a new cluster may begin, if that is above VersionLowest.
+	FoundingVersion func() uint32
 
 	// Wall is the wall clock. It timestamps entries, for display only. In a new cluster, and after a
 	// possible disk restore, it also provides a lower limit for fencing tokens (Node.jumpTokens). After

@@ -76,8 +76,8 @@ func (h *tokenHistory) play(step string) outcome {
 		h.state, h.former = fsm.New(), formerCounters{}
 		h.setVersion(VersionLowest)
 		if verb == "found" {
-			h.jump(firstJump(h.clock()))
 			h.setVersion(command.VersionSafeDefaults)
+			h.jump(firstJump(h.clock()))
 		}
 	case "upgrade":
 		h.setVersion(command.VersionSafeDefaults)

@@ -89,7 +89,7 @@ func (n *Node) jumpTokens(l *Leadership) error {
 
 const clockTooLate = "this host's clock is too far in the future: correct it"
 
-// firstJump takes a new cluster to the clock. The cluster is still at VersionLowest, where a jump ends at a whole
+// firstJump takes a new cluster to the clock. The cluster may be at VersionLowest, where a jump ends at a whole
 // second. It takes the next one, because a lost cluster may have used the current one.
 func firstJump(now time.Time) jump {
 	return jump{command: jumpTo(unixSeconds(now) + 1), wait: time.Second - time.Duration(now.Nanosecond()), obstacle: clockTooLate}

@@ -5,16 +5,12 @@ import (
 	"errors"
 	"time"
 
-	"github.com/raftlock/raftlock/fsm/command"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
 // framesPatience is the longest that a call of a story may take. It has to cover a lease, an
 // election, and the time to link and attach again.
 const framesPatience = 10 * time.Second
-
-// framesDeferral is how long a new cluster defers requests if it loses a voter before it has raised its version.
-const framesDeferral = 10 * time.Second
 
 // frameStory is a short run that is repeated with a fault at each of its frames. It has two
 // applications, a and b, on two forwarders.
@@ -225,11 +221,7 @@ func (s *stage) begin() {
 // which notes how long a successful call took.
 func (s *stage) call() (ctx context.Context, over func(error)) {
 	began := s.c.W.Now()
-	patience := framesPatience
-	if s.story.anew && s.c.version() < command.VersionNewest {
-		patience += framesDeferral
-	}
-	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	ctx, cancel := context.WithTimeout(s.ctx, framesPatience)
 	return ctx, func(err error) {
 		cancel()
 		if err == nil {

@@ -55,5 +55,8 @@ func TestStoryNewClusterLosesAMember(t *testing.T) {
 		if took := c.W.Now() - began; took > time.Second {
 			c.Fatal("a shared lock took %v", took)
 		}
+		if version := c.version(); version != command.VersionNewest {
+			c.Fatal("the cluster version is %d", version)
+		}
 	})
 }

@@ -5940,9 +5940,11 @@ func (*Founding_Inquire) isFounding_Founding() {}
 type FoundingList struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The id of the future cluster. The founder picks it at random.
-	ClusterId     string            `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	Founder       string            `protobuf:"bytes,2,opt,name=founder,proto3" json:"founder,omitempty"`
-	Members       []*FoundingMember `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
+	ClusterId string            `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Founder   string            `protobuf:"bytes,2,opt,name=founder,proto3" json:"founder,omitempty"`
+	Members   []*FoundingMember `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
+	// The cluster version with which the cluster begins. The previous release sends none.
+	Version       uint32 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5996,6 +5998,13 @@ func (x *FoundingList) GetMembers() []*FoundingMember {
 		return x.Members
 	}
 	return nil
+}
+
+func (x *FoundingList) GetVersion() uint32 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
 }
 
 type FoundingMember struct {
@@ -6272,7 +6281,9 @@ type FoundingAnswer struct {
 	// If ok is false: a human-readable reason.
 	Reason string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
 	// If ok is false: always true. Without it, the previous release advises upgrading this agent.
-	KnowsOrders   bool `protobuf:"varint,7,opt,name=knows_orders,json=knowsOrders,proto3" json:"knows_orders,omitempty"`
+	KnowsOrders bool `protobuf:"varint,7,opt,name=knows_orders,json=knowsOrders,proto3" json:"knows_orders,omitempty"`
+	// With a promise: the list's version, or the highest one that the agent knows if that is lower.
+	Version       uint32 `protobuf:"varint,8,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6354,6 +6365,13 @@ func (x *FoundingAnswer) GetKnowsOrders() bool {
 		return x.KnowsOrders
 	}
 	return false
+}
+
+func (x *FoundingAnswer) GetVersion() uint32 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
 }
 
 var File_link_linkpb_link_proto protoreflect.FileDescriptor
@@ -6879,12 +6897,13 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x05start\x18\x03 \x01(\v2\x17.raftlock.link.v1.StartH\x00R\x05start\x125\n" +
 	"\ainquire\x18\x04 \x01(\v2\x19.raftlock.link.v1.InquireH\x00R\ainquireB\n" +
 	"\n" +
-	"\bfounding\"\x83\x01\n" +
+	"\bfounding\"\x9d\x01\n" +
 	"\fFoundingList\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x18\n" +
 	"\afounder\x18\x02 \x01(\tR\afounder\x12:\n" +
-	"\amembers\x18\x03 \x03(\v2 .raftlock.link.v1.FoundingMemberR\amembers\"[\n" +
+	"\amembers\x18\x03 \x03(\v2 .raftlock.link.v1.FoundingMemberR\amembers\x12\x18\n" +
+	"\aversion\x18\x04 \x01(\rR\aversion\"[\n" +
 	"\x0eFoundingMember\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tserver_id\x18\x02 \x01(\tR\bserverId\x12\x18\n" +
@@ -6902,7 +6921,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1d\n" +
 	"\n" +
-	"founder_id\x18\x02 \x01(\tR\tfounderId\"\xe4\x02\n" +
+	"founder_id\x18\x02 \x01(\tR\tfounderId\"\xfe\x02\n" +
 	"\x0eFoundingAnswer\x12\x0e\n" +
 	"\x02ok\x18\x01 \x01(\bR\x02ok\x12\x1f\n" +
 	"\vpromised_to\x18\x02 \x01(\tR\n" +
@@ -6911,7 +6930,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\tmember_of\x18\x04 \x01(\tR\bmemberOf\x12E\n" +
 	"\bstanding\x18\x05 \x01(\x0e2).raftlock.link.v1.FoundingAnswer.StandingR\bstanding\x12\x16\n" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x12!\n" +
-	"\fknows_orders\x18\a \x01(\bR\vknowsOrders\"h\n" +
+	"\fknows_orders\x18\a \x01(\bR\vknowsOrders\x12\x18\n" +
+	"\aversion\x18\b \x01(\rR\aversion\"h\n" +
 	"\bStanding\x12\x18\n" +
 	"\x14STANDING_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fSTANDING_STANDS\x10\x01\x12\x15\n" +

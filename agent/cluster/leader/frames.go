@@ -147,7 +147,7 @@ func (d *downlink) proposeFor(p *linkpb.Propose) bool {
 		return false
 	}
 	if command.PlainAcquireOf(c) != nil {
-		proposal = d.prepareAcquire(proposal, p.Command)
+		proposal = prepareAcquire(proposal, p.Command)
 	}
 	t = d.leader.traceOf(p)
 	proposal.Span = t.span()

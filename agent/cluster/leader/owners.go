@@ -17,24 +17,6 @@ import (
 // ownerWarningEvery is the least time between two warnings of warnOfSecondAcquire about one lock.
 const ownerWarningEvery = time.Minute
 
-// Age says whether a cluster is new and still waits for the newest cluster version.
-type Age int32
-
-const (
-	// AgeSettled: the cluster has the newest version, or is being upgraded.
-	AgeSettled Age = iota
-	// AgeUnknown: too few members have connected to tell. That lasts some seconds at most.
-	AgeUnknown
-	// AgeNew: only absent members delay the version, and no rollback is possible.
-	AgeNew
-)
-
-// agePause is how long an owner's second acquire waits before the leader looks at the cluster's age again.
-const agePause = 50 * time.Millisecond
-
-// AnnounceAge tells the leader the cluster's age. In a new cluster, it refuses an owner's second acquire itself.
-func (l *Leader) AnnounceAge(a Age) { l.age.Store(int32(a)) }
-
 // identified returns the command of a proposal. A plain acquire gets its id, and so the kind of version 5.
 // Agents send the id beside the command, because an older leader ignores it there.
 func identified(p *linkpb.Propose) *command.Command {
@@ -50,35 +32,16 @@ func identified(p *linkpb.Propose) *command.Command {
 
 // prepareAcquire returns the proposal of a plain acquire with a check that takes the id away again below
 // version 5. sent is the command as the agent has sent it.
-func (d *downlink) prepareAcquire(p consensus.Proposal, sent *command.Command) consensus.Proposal {
-	l, c, check, done := d.leader, p.Command, p.Check, p.Done
-	identified, undecided := c.Kind, false
-	p.First = Age(l.age.Load()) != AgeSettled // the check may have to see the owner's previous acquire
-	p.Check = func(s *fsm.State) (refusal *command.Result) {
+func prepareAcquire(p consensus.Proposal, sent *command.Command) consensus.Proposal {
+	c, check := p.Command, p.Check
+	p.Check = func(s *fsm.State) *command.Result {
 		if s.Version() < command.VersionSafeDefaults {
 			c.Kind = sent.Kind
-			if age := Age(l.age.Load()); age != AgeSettled {
-				refusal = s.RefuseSecondAcquire(c)
-				undecided = refusal != nil && age == AgeUnknown
-			}
 		}
-		if refusal == nil && check != nil {
+		if check != nil {
 			return check(s)
 		}
-		return refusal
-	}
-	p.Done = func(r *command.Result, err error) {
-		if !undecided {
-			done(r, err)
-			return
-		}
-		c.Kind, undecided = identified, false
-		time.AfterFunc(agePause, func() {
-			if d.propose(p) != nil {
-				done(nil, consensus.ErrNotLeading)
-				d.Close() // the agent sends it again on its next link
-			}
-		})
+		return nil
 	}
 	return p
 }

@@ -73,29 +73,6 @@ func TestWarningOfWhatVersion5Refuses(t *testing.T) {
 	})
 }
 
-func TestNewClusterRefusesASecondAcquireBelowVersion5(t *testing.T) {
-	withTenants(t, func(t *testing.T, v *voter) {
-		v.leader.AnnounceAge(AgeNew)
-		a := v.host("a")
-		if first, second := a.acquireAs(1, a.plain("x")), a.acquireAs(2, a.plain("x")); first.Code != command.Code_CODE_OK || !second.OwnerBusy {
-			t.Errorf("got %v, and then %v", first, second)
-		}
-	})
-}
-
-// Until the leader knows the cluster's age, it neither refuses a second acquire nor applies it.
-func TestSecondAcquireWaitsForTheClustersAge(t *testing.T) {
-	for age, want := range map[Age]command.Code{AgeNew: command.Code_CODE_HELD, AgeSettled: command.Code_CODE_OK} {
-		withTenants(t, func(t *testing.T, v *voter) {
-			v.leader.AnnounceAge(AgeUnknown)
-			a := v.host("a")
-			a.ok(a.plain("x"))
-			time.AfterFunc(time.Second, func() { v.leader.AnnounceAge(age) })
-			a.want(want, a.plain("x"))
-		})
-	}
-}
-
 func TestWaitBehindItsOwnerCostsNoEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newVoter(t)

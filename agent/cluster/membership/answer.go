@@ -73,7 +73,7 @@ func (b *Bootstrap) promiseLocked(q *linkpb.Promise, v snapshot) *linkpb.Foundin
 	}
 	if b.rec.promisedTo(l.ClusterID) {
 		b.noteFounder()
-		return &linkpb.FoundingAnswer{Ok: true}
+		return &linkpb.FoundingAnswer{Ok: true, Version: b.rec.Promise.Version}
 	}
 	if b.rec.Promise != nil {
 		if own := b.rec.openList(); own != nil && l.Founder < own.Founder {
@@ -81,12 +81,13 @@ func (b *Bootstrap) promiseLocked(q *linkpb.Promise, v snapshot) *linkpb.Foundin
 		}
 		return b.refuseLocked()
 	}
-	if _, err := b.updateLocked(func(r *record) bool { r.Promise = l; return true }); err != nil {
+	l.Version = min(l.Version, b.cfg.Version)
+	if _, err := b.updateLocked(func(r *record) bool { r.promise(l); return true }); err != nil {
 		return nil
 	}
 	b.noteFounder()
 	b.log.Info("bootstrap: agreed to join the founder's new cluster", "list", l.ClusterID, "founder", l.Founder)
-	return &linkpb.FoundingAnswer{Ok: true}
+	return &linkpb.FoundingAnswer{Ok: true, Version: l.Version}
 }
 
 // noteFounder records that the founder (the agent that bootstraps the cluster) is alive.
@@ -148,7 +149,7 @@ func (b *Bootstrap) freeLocked(id string) error {
 		if r.Cluster != "" || r.Own != nil || !r.promisedTo(id) {
 			return false
 		}
-		r.Promise = nil
+		r.promise(nil)
 		return true
 	})
 	if freed {

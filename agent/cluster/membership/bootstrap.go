@@ -113,6 +113,8 @@ type Bootstrap struct {
 	candidatesSince time.Time
 	// notBefore is the earliest time for this agent's next bootstrap attempt.
 	notBefore time.Time
+	// listVersion is the cluster version that the next bootstrap attempt proposes.
+	listVersion uint32
 	// unanswered is true if a join target was untried or silent at the last step.
 	unanswered bool
 	// leftOut holds, by server id, until when a server is excluded from new bootstrap attempts.
@@ -148,6 +150,8 @@ func New(cfg Config) (*Bootstrap, error) {
 		rec:      rec,
 		leftOut:  make(map[string]time.Time),
 		warnings: throttle.Lines{Interval: warnInterval},
+
+		listVersion: cfg.Version,
 	}, nil
 }
 
@@ -341,7 +345,9 @@ func join(r *record, clusterID string) bool {
 	if r.Cluster != "" || r.Own != nil || r.Promise != nil && !r.promisedTo(clusterID) {
 		return false
 	}
-	r.Listed = r.mayStart(clusterID)
+	if r.Listed = r.mayStart(clusterID); !r.Listed {
+		r.promise(nil) // a forgotten promise has left its mark
+	}
 	r.Cluster = clusterID
 	return true
 }
@@ -372,6 +378,17 @@ func (b *Bootstrap) FirstVoters() int {
 		return b.rec.Voters
 	}
 	return len(b.rec.Promise.Members)
+}
+
+// FoundingVersion returns the cluster version for which all first voters have marked their data directories, or 0 if
+// this agent is not one of them.
+func (b *Bootstrap) FoundingVersion() uint32 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.rec.promisedTo(b.rec.Cluster) {
+		return 0
+	}
+	return b.rec.Promise.Version
 }
 
 // ClusterID returns this agent's cluster id for gossip, or "" if there is none. On the

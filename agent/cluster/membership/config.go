@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -110,6 +111,8 @@ type Config struct {
 	// JoinOnly is true if this agent takes part in bootstrap only on an administrator's order (Init). It may
 	// vote in the cluster that it joins.
 	JoinOnly bool
+	// Version is the highest cluster version with which this agent can begin a cluster.
+	Version uint32
 
 	View  View
 	Store Store
@@ -138,7 +141,9 @@ type Config struct {
 }
 
 // DefaultConfig expects five voters.
-func DefaultConfig() Config { return Config{Expect: 5, Still: 3 * time.Second} }
+func DefaultConfig() Config {
+	return Config{Version: command.VersionNewest, Expect: 5, Still: 3 * time.Second}
+}
 
 // Validate reports all mistakes in the configuration at once.
 func (c Config) Validate() error {

@@ -83,13 +83,14 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 		b.log.Error("cannot generate a cluster id", "error", err)
 		return warnInterval
 	}
-	own := &list{ClusterID: id, Founder: b.cfg.Name, Members: p.list}
+	own := &list{ClusterID: id, Founder: b.cfg.Name, Members: p.list, Version: b.listVersion}
 	made, _ := b.update(func(r *record) bool {
 		if r.Cluster != "" || r.Promise != nil {
 			return false
 		}
 		// Save the list of first voters and this agent's own agreement to it in one write.
-		r.Own, r.Promise = own, own
+		r.Own = own
+		r.promise(own)
 		return true
 	})
 	if made {
@@ -189,6 +190,12 @@ func (b *Bootstrap) askForPromises(ctx context.Context, l *list, v snapshot) tim
 	if ctx.Err() != nil {
 		return 0
 	}
+	if t.version < l.Version {
+		// Each first voter takes the version from the list that it has agreed to, so a lower one needs a new list.
+		b.listVersion = t.version
+		b.abandon(ctx, l, v, "a listed agent runs an older release")
+		return 0
+	}
 	enough := t.yes == len(others)
 	if enough {
 		b.complete(ctx, l, v.ordered)
@@ -226,6 +233,8 @@ func (b *Bootstrap) reasonToAbandon(l *list, v snapshot) string {
 // promises is the result of one round of asking the first voters to agree.
 type promises struct {
 	yes int
+	// version is the highest cluster version that this agent and all that agreed can begin with.
+	version uint32
 	// without has the agents that did not agree, and why has their reasons as text.
 	without []peer
 	why     []string
@@ -237,10 +246,11 @@ type promises struct {
 }
 
 func (b *Bootstrap) countPromises(replies []reply, ordered bool) promises {
-	var t promises
+	t := promises{version: b.cfg.Version}
 	for _, r := range replies {
 		if r.err == nil && r.answer.GetOk() {
 			t.yes++
+			t.version = min(t.version, r.answer.GetVersion())
 			continue
 		}
 		t.without = append(t.without, r.peer)
@@ -343,7 +353,8 @@ func (b *Bootstrap) abandon(ctx context.Context, l *list, v snapshot, why string
 		if r.openList() == nil || r.Own.ClusterID != l.ClusterID {
 			return false
 		}
-		r.Own, r.Promise = nil, nil
+		r.Own = nil
+		r.promise(nil)
 		return true
 	})
 	if err != nil || !done {

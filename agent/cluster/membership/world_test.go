@@ -82,6 +82,8 @@ type host struct {
 	initial   []string
 	forwarder bool
 	joinOnly  bool
+	// older is true if the host runs the previous release, which knows no version in a list.
+	older bool
 	// key is the host's key. Hosts with different keys do not talk to each other.
 	key string
 	// targets has the hosts that this one joins. If it is nil, the host does not look for
@@ -268,6 +270,9 @@ func (p *proc) run(ctx context.Context, rand io.Reader) {
 	cfg.Name, cfg.Address, cfg.ServerID = p.host.name, "at-"+p.host.name, id
 	cfg.Expect, cfg.Initial, cfg.Forwarder = p.host.expect, p.host.initial, p.host.forwarder
 	cfg.JoinOnly = p.host.joinOnly
+	if p.host.older {
+		cfg.Version = 0
+	}
 	cfg.View, cfg.Store, cfg.Ask, cfg.Log, cfg.Rand = p, p, p, p.w.log.With("host", p.host.name), rand
 	if p.host.targets != nil {
 		cfg.ForeignTargets, cfg.SilentTargets = p.foreignTargets, p.silentTargets
