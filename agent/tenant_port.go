@@ -38,5 +38,6 @@ func (a *Agent) newLoginServer() *login.Server {
 	return login.NewServer(login.Config{
 		Name: a.cfg.Name, ServerID: a.ServerID(), ClusterID: a.ClusterID, Registry: a.cfg.Tenants.Registry, FormerClusters: a.cfg.Tenants.FormerClusters,
 		Raft: a.raft, Linked: a.router.Leader, Reach: a.Reach, AskMembers: a.askMembers, Audit: a.tenantAudit(),
+		Disowns: func(id string) bool { return a.recovery.Disowns(id) },
 	})
 }

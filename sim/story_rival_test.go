@@ -210,6 +210,36 @@ func TestStoryOldClusterIsKept(t *testing.T) {
 	}
 }
 
+// A tenant's sidecar leaves the stopped cluster for the recovered one. After a disown it returns, and loses what only
+// the recovered cluster has granted.
+func TestStoryTenantReturnsAfterADisown(t *testing.T) {
+	for _, now := range []bool{false, true} {
+		story(t, func(c *Cluster) {
+			c.Checks.blind()
+			const ttl = 20 * time.Second
+			pod, old := c.Sidecars[0], c.Leader().Agent().ClusterID()
+			app := c.open(pod, "tenant", ttl)
+			c.lock(app, "lock0")
+			cut, undo := c.recoverByMistake()
+			voters, recovered := c.votersBut(cut), cut.Agent().ClusterID()
+			undo()
+			c.awaitStop(voters...)
+			c.Wait(time.Minute, "sidecar in the recovered cluster", func() bool { return pod.Sidecar().ClusterID() == recovered })
+			theirs := c.lock(c.open(pod, "moved", ttl), "lock1")
+
+			cut.Host.PowerOff()
+			_, err := voters[0].Agent().Recovery().Disown(context.Background(), now)
+			c.must("disown", err)
+			c.Wait(time.Minute, "sidecar in the old cluster", func() bool { return pod.Sidecar().ClusterID() == old })
+			ours := c.lock(c.open(pod, "back", ttl), "lock1")
+			time.Sleep(time.Second)
+			if theirs.Valid() || ours.Token <= theirs.Token {
+				c.Fatal("token %d follows %d, which is valid: %t", ours.Token, theirs.Token, theirs.Valid())
+			}
+		}, threeVoters, func(cfg *ClusterConfig) { cfg.Sidecars, cfg.Tenants = 1, "tenants:\n"+honestEntry(1000) })
+	}
+}
+
 // After an ordinary recovery, a lost voter returns and waits for an administrator. The recovered cluster neither asks
 // it anything nor reports it.
 func TestStoryWaitingVoterIsNoRival(t *testing.T) {

@@ -103,6 +103,9 @@ func (r *Recovery) Disown(ctx context.Context, now bool) (string, error) {
 	return d.ClusterID, nil
 }
 
+// Disowns reports whether an administrator has disowned this cluster.
+func (r *Recovery) Disowns(clusterID string) bool { return r.successors().disowns(clusterID) }
+
 // awaitChildren returns once no child has had a leader for as long as a lease may run. As in a recovery, the time
 // before the call does not count, because the children may only have been out of reach.
 func (r *Recovery) awaitChildren(ctx context.Context, now bool) (*Disowning, error) {
