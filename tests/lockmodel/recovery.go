@@ -8,7 +8,7 @@ import "github.com/raftlock/raftlock/fsm"
 // How far the counters have jumped depends on the wall clock, which no entry has. So the model
 // takes that from the state machine.
 func (m *Model) FollowRecovery(s *fsm.State) {
-	if m.cluster == "" || m.cluster == s.ClusterID() {
+	if m.cluster == s.ClusterID() || m.cluster == "" && s.Token() == 0 { // even a cluster without a log can be recovered
 		return
 	}
 	m.cluster, m.version, m.voters = s.ClusterID(), max(m.version, 2, s.Version()), s.Voters()
