@@ -160,9 +160,9 @@ func TestStoryPlainReleaseOutlastsAnOutage(t *testing.T) {
 	}
 }
 
-// A member of a new cluster never reaches the leader, so the cluster version stays low. An owner has one acquire at
-// a time all the same, also under the next leader.
-func TestStoryPlainOwnerInAClusterThatCannotRaiseItsVersion(t *testing.T) {
+// A member of a new cluster never reaches the leader, and the cluster has the newest version all the same. So an
+// owner has one acquire at a time, also under the next leader.
+func TestStoryPlainOwnerInANewClusterThatLacksAMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCluster(New(t, setting(t, "RAFTLOCK_SEED", 1)), ClusterConfig{Voters: 5, Forwarders: 2})
 		defer c.Close()
@@ -188,7 +188,7 @@ func TestStoryPlainOwnerInAClusterThatCannotRaiseItsVersion(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		_, err := b.Acquire(context.Background(), plainFor("o", time.Hour, 0))
 		c.refusedFor("a try", err, "HELD", "no")
-		if version := c.version(); token == 0 || len(two) > 0 || version >= command.VersionSafeDefaults {
+		if version := c.version(); token == 0 || len(two) > 0 || version != command.VersionNewest {
 			c.Fatal("at version %d, one acquire has token %d, and the other has ended: %t", version, token, len(two) > 0)
 		}
 		_, err = b.Release(context.Background(), &api.ReleaseRequest{Lock: "x", Token: token})
