@@ -240,7 +240,7 @@ func TestStoryRestoreAgain(t *testing.T) {
 		c.waitVoters(5, time.Minute)
 		before := last
 		grant("restarted")
-		if last < before+1<<40 {
+		if last < before+1<<21 { // the shortest jump: one second of the clock
 			c.Fatal("the tokens do not leap: %d after %d", last, before)
 		}
 		restore()
