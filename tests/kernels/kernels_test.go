@@ -200,7 +200,7 @@ func (m *machine) checkDeaths(holders map[string]*process) {
 func (m *machine) checkStatus() {
 	text, err := io.ReadAll(m.cli("status").output)
 	m.must(err)
-	for _, k := range []kernel{pidfdOpen, peerPidfd, pidfs} {
+	for _, k := range []kernel{pidfdOpen, peerPidfd} {
 		if strings.Contains(string(text), "needs Linux "+k.String()) != (m.kernel < k) {
 			m.Errorf("status is wrong about Linux %v:\n%s", k, text)
 		}

@@ -56,7 +56,7 @@ func (h *host) blamesOnly(cause string) {
 func TestOneSettingsFile(t *testing.T) {
 	l := newLab(t)
 	settings := filepath.Join(l.agents.Dir, "sidecar.yaml")
-	must(t, os.WriteFile(settings, []byte("bind: 10.77.0.0/16\nkey-file: cluster.key\njoin: [raftlock.test]\nexpect: 3\ninitial: [host1, host2, host3]\n"), 0o600))
+	must(t, os.WriteFile(settings, []byte("bind: 10.77.0.0/16\nkey-file: cluster.key\njoin: [raftlock.test]\nexpect: 3\ninitial: [host1, host2, host3]\njoin-only: false\n"), 0o600))
 	names := l.nameServer(53)
 	names.answer(0, address(1), address(2), address(3))
 	hosts := []*host{l.host(1), l.host(2), l.host(3)}
