@@ -401,13 +401,13 @@ func TestRefusedPacket(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	const unknown = 99 // memberlist logs a message of an unknown type
+	ping := message([]byte{pingType}, fields{"SeqNo": 1, "Node": "other"}) // memberlist logs a ping for another node
 	eventually(t, "a refused packet", func() bool {
-		_, _ = conn.Write([]byte{unknown})
+		_, _ = conn.Write(ping)
 		_, refused := guard.packets()
 		return refused > 10
 	})
-	if log.count("msg type (99) not supported") > 0 {
+	if log.count("ping for unexpected node") > 0 {
 		t.Error("memberlist got it")
 	}
 }

@@ -20,17 +20,23 @@ func withSpareHost(t *testing.T, f func(c *Cluster, spare *Member), tunes ...fun
 }
 
 // A voter is switched off, and a new host starts before the leader has noticed. The new agent is
-// ready only when it has the vote.
+// ready only when it has the vote. How soon the leader notices depends on the moment within its
+// period of one second.
 func TestStoryNewAgentWaitsForAVoterThatWasSwitchedOff(t *testing.T) {
-	withSpareHost(t, func(c *Cluster, m *Member) {
-		old := c.otherThan(c.Leader())
-		old.Host.Lose()
-		m.startEmpty(true, true)
-		c.waitReady(15*time.Second, m)
-		if voters, _ := c.roles(); len(voters) != 3 || !voters[m.Host.Name] || voters[old.Host.Name] {
-			c.Fatal("%s is ready, and the voters are %v", m.Host.Name, voters)
-		}
-	})
+	for moment := time.Duration(0); moment < time.Second; moment += 200 * time.Millisecond {
+		t.Run(moment.String(), func(t *testing.T) {
+			withSpareHost(t, func(c *Cluster, m *Member) {
+				time.Sleep(moment)
+				old := c.otherThan(c.Leader())
+				old.Host.Lose()
+				m.startEmpty(true, true)
+				c.waitReady(15*time.Second, m)
+				if voters, _ := c.roles(); len(voters) != 3 || !voters[m.Host.Name] || voters[old.Host.Name] {
+					c.Fatal("%s is ready, and the voters are %v", m.Host.Name, voters)
+				}
+			})
+		})
+	}
 }
 
 // A voter's disk is wiped. Its old server is removed before the new one can be added, and the agent
