@@ -260,6 +260,7 @@ func TestStoryDetoursKeepNoLeader(t *testing.T) {
 			c.keepsLock(v, detourPause, func() { c.W.Net.wallBetween(v.Host, leader.Host, Wall{}) })
 		}
 		c.mustStillLead(leader, term)
+		time.Sleep(820 * time.Millisecond) // the bound below holds only for a part of the leader's period of one second
 		c.W.Net.wallBetween(others[2].Host, leader.Host, Wall{})
 		c.waitLeads(firewallPause/2, others...) // without a hand-over, a lucky election takes 1.9 s
 	}, asShipped(5))
