@@ -254,15 +254,28 @@ func TestStoryDetourTriesEachRelay(t *testing.T) {
 
 // The followers lose their paths one after the other, so each has a detour before the next one needs it.
 func TestStoryDetoursKeepNoLeader(t *testing.T) {
+	// If the path breaks just after a heartbeat, the leader needs 1.4 s to miss the next one. The voters then try to
+	// connect for 0.375 s, and the transfer follows.
+	const handsOverWithin = 2 * time.Second
 	story(t, func(c *Cluster) {
 		leader, term, others := c.settledLeader()
 		for _, v := range others[:2] {
 			c.keepsLock(v, detourPause, func() { c.W.Net.wallBetween(v.Host, leader.Host, Wall{}) })
 		}
 		c.mustStillLead(leader, term)
-		time.Sleep(820 * time.Millisecond) // the bound below holds only for a part of the leader's period of one second
-		c.W.Net.wallBetween(others[2].Host, leader.Host, Wall{})
-		c.waitLeads(firewallPause/2, others...) // without a hand-over, a lucky election takes 1.9 s
+		third := others[2]
+		if c.relayOf(others[0]) == third.Host {
+			third = others[3] // if all detours broke with it, the leader would hand over whether they count or not
+		}
+		time.Sleep(time.Duration(c.W.Rand("third path").Int64N(int64(2 * time.Second))))
+		c.W.Net.wallBetween(third.Host, leader.Host, Wall{})
+		c.waitLeads(handsOverWithin, others...)
+		c.W.mu.Lock()
+		log := c.W.history.String()
+		c.W.mu.Unlock()
+		if !strings.Contains(log, "most voters cannot connect to this leader: handing over") {
+			c.Fatal("%s leads, but %s has not handed over", c.Leader().Host, leader.Host)
+		}
 	}, asShipped(5))
 }
 
