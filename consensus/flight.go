@@ -62,6 +62,9 @@ func (l *Leadership) beginEarly() bool {
 	}
 	var answers []*command.Result
 	l.node.machine.inspect(func(s *fsm.State) {
+		for _, q := range batch {
+			q.prepare(s)
+		}
 		// The state lacks the rounds in flight, so a refusal could be wrong: an earlier copy of the same
 		// request may be among them.
 		if slices.ContainsFunc(batch, func(q queued) bool { return l.judge(q.Command, s, touched) != nil }) {

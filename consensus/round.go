@@ -124,6 +124,7 @@ func (l *Leadership) admit(batch []queued) []queued {
 	l.node.machine.inspect(func(s *fsm.State) {
 		touched := make(map[string]bool, len(batch))
 		for i, q := range batch {
+			q.prepare(s)
 			if answers[i] = q.check(s); answers[i] == nil {
 				answers[i] = l.judge(q.Command, s, touched)
 			}

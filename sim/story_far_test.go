@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
 // farTrip is the round trip between any two hosts in these stories.
@@ -81,4 +83,32 @@ func TestStoryFarAcquires(t *testing.T) {
 			c.Fatal("an acquire takes %v", median)
 		}
 	})
+}
+
+// The same for a plain acquire, which enters the log as another kind before cluster version 5.
+func TestStoryFarPlainAcquires(t *testing.T) {
+	for name, old := range map[string]bool{"previous version": true, "newest version": false} {
+		t.Run(name, func(t *testing.T) {
+			story(t, func(c *Cluster) {
+				median := c.farMedian(func(m *Member, name string) func() func() {
+					plain := c.plainAPI(m)
+					return func() func() {
+						request := plainFor(name, time.Minute, 0)
+						request.Lock = name
+						r, err := plain.Acquire(context.Background(), request)
+						if err != nil {
+							t.Error(err)
+							return nil
+						}
+						return func() {
+							_, _ = plain.Release(context.Background(), &api.ReleaseRequest{Lock: name, Token: r.GetLock().GetToken()})
+						}
+					}
+				})
+				if version := c.version(); median > 2*farTrip+farTrip/3 || old != (version == versionOld) {
+					c.Fatal("at version %d, an acquire takes %v", version, median)
+				}
+			}, func(cfg *ClusterConfig) { cfg.Old = old })
+		})
+	}
 }

@@ -30,18 +30,15 @@ func identified(p *linkpb.Propose) *command.Command {
 	}}}
 }
 
-// prepareAcquire returns the proposal of a plain acquire with a check that takes the id away again below
-// version 5. sent is the command as the agent has sent it.
+// prepareAcquire returns the proposal of a plain acquire that loses its id again below version 5. sent is the
+// command as the agent has sent it.
 func prepareAcquire(p consensus.Proposal, sent *command.Command) consensus.Proposal {
-	c, check := p.Command, p.Check
-	p.Check = func(s *fsm.State) *command.Result {
-		if s.Version() < command.VersionSafeDefaults {
+	c, withID := p.Command, p.Command.Kind
+	p.Prepare = func(version uint32) {
+		c.Kind = withID
+		if version < command.VersionSafeDefaults {
 			c.Kind = sent.Kind
 		}
-		if check != nil {
-			return check(s)
-		}
-		return nil
 	}
 	return p
 }
