@@ -22,6 +22,9 @@ const (
 	// electionMax is how long Init waits for the leader of a cluster that exists already, before it says that
 	// there is none. That cluster may have been founded only a moment ago.
 	electionMax = 5 * time.Second
+	// startMax is how long Init waits for the new leader's check of the voters, so that the status is healthy
+	// when it returns.
+	startMax = 3 * time.Second
 )
 
 // Init founds a cluster of agents that wait for one, and waits for its leader. In a dry run, it only
@@ -51,6 +54,9 @@ func (d *Server) Init(q *api.InitRequest, stream grpc.ServerStreamingServer[api.
 	if !await(ctx, d.reachesLeader) {
 		return refusal(fmt.Sprintf("cluster %s was founded, but has no leader yet; keep its voters running, and check raftlock status", id))
 	}
+	ctx, stop := context.WithTimeout(ctx, startMax)
+	defer stop()
+	await(ctx, func() bool { return d.Starting() == "" }) // the cluster works either way
 	return nil
 }
 

@@ -333,7 +333,8 @@ func (d *Daemon) registerAdmin(g grpc.ServiceRegistrar) {
 		return
 	}
 	server := &admin.Server{
-		Admin: service.NewAdmin(d.api), Recovery: d.agent.Recovery(), Bootstrap: d.agent.Bootstrap(), Reach: d.agent.Reach, Log: d.log,
+		Admin: service.NewAdmin(d.api), Recovery: d.agent.Recovery(), Bootstrap: d.agent.Bootstrap(), Reach: d.agent.Reach,
+		Starting: d.agent.Starting, Log: d.log,
 	}
 	api.RegisterAdminServer(g, server)
 	api.RegisterFoundingServer(g, server)
