@@ -156,6 +156,8 @@ type Options struct {
 	InContainer bool
 	// ServiceGroup, if not 0, is the group in which the agent will run. Without it, that is this process's group.
 	ServiceGroup int
+	// UnitGroup, if set, is the group of the socket that systemd will pass, by name or number.
+	UnitGroup string
 	// AppListener and AdminListener, if not nil, are served instead of Socket and AdminSocket. The
 	// agent then leaves the socket files, their owners and their modes alone. Open takes ownership
 	// of the listeners, even if it fails.

@@ -64,8 +64,8 @@ func (o Options) applicationsGroup() int {
 	socket := o.Socket
 	if o.AppListener != nil {
 		socket = o.AppListener.Addr().String()
-	} else if o.SocketGroup != "" {
-		id, _ := uds.GroupID(o.SocketGroup) // Validate reports an unknown group
+	} else if group := cmp.Or(o.UnitGroup, o.SocketGroup); group != "" {
+		id, _ := uds.GroupID(group) // with an unknown group, there will be no socket
 		return id
 	}
 	if info, err := os.Stat(socket); err == nil {

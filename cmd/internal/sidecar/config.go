@@ -39,7 +39,7 @@ variables and file as for a start.`,
 			}
 			f.opt.ServiceGroup = f.serviceGroup()
 			_, err = f.logger(cmd.ErrOrStderr())
-			err = errors.Join(err, f.checkUnitsSocket(path), f.validate())
+			err = errors.Join(err, f.useUnitsSocket(path), f.validate())
 			verdict := ": ok\n"
 			if f.warnOfDeniedFiles(cmd.Flags(), path) {
 				verdict = ": ok for root, but raftlock.service would fail\n"

@@ -7,7 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/raftlock/raftlock/agent/daemon"
 )
@@ -18,18 +20,21 @@ const socketUnit = "raftlock.socket"
 // systemdRoot is the directory below which systemd's files are. Tests replace it.
 var systemdRoot = "/"
 
-// checkUnitsSocket returns the error that raftlock.service would get for the group of its socket. A check
-// has no socket from systemd, so it finds the socket's path in the unit. It skips settings that are for
-// another agent: those that name another socket, unless they are in the service's own settings file.
-func (f *flags) checkUnitsSocket(settingsFile string) error {
-	if f.opt.Dev || f.opt.SocketGroup == "" {
+// useUnitsSocket makes a check see the socket's group as raftlock.service would, and returns the error that
+// the service would get for it. A check has no socket from systemd, so it reads the unit. It skips settings
+// that are for another agent: those that name another socket, unless they are in the service's own settings file.
+func (f *flags) useUnitsSocket(settingsFile string) error {
+	socket := unitSetting(socketUnit, "ListenStream")
+	if f.opt.Dev || socket == "" || settingsFile != defaultFile && f.opt.Socket != socket && f.opt.Socket != daemon.DefaultOptions().Socket {
 		return nil
 	}
-	socket := unitSetting(socketUnit, "ListenStream")
-	if _, err := os.Stat(socket); err != nil {
-		return nil // the unit does not run
+	info, err := os.Stat(socket)
+	if err != nil { // the unit does not run
+		f.opt.UnitGroup = unitSetting(socketUnit, "SocketGroup")
+		return nil
 	}
-	if settingsFile != defaultFile && f.opt.Socket != socket && f.opt.Socket != daemon.DefaultOptions().Socket {
+	f.opt.UnitGroup = strconv.Itoa(int(info.Sys().(*syscall.Stat_t).Gid))
+	if f.opt.SocketGroup == "" {
 		return nil
 	}
 	return f.opt.CheckActivatedGroup(socket)
