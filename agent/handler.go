@@ -39,7 +39,7 @@ func (a *Agent) Admit(h *linkpb.Hello) *linkpb.Welcome {
 	case leader.HasNewerLink(h):
 		w.Refusal = linkpb.Welcome_REFUSAL_OLD_LINK
 	default:
-		w.Term = leader.Term()
+		w.Term, w.FirstPrefixes = leader.Term(), a.cfg.Tenants.firstPrefixesFor(h)
 	}
 	return w
 }

@@ -41,3 +41,27 @@ func (a *Agent) newLoginServer() *login.Server {
 		Disowns: func(id string) bool { return a.recovery.Disowns(id) },
 	})
 }
+
+// firstPrefixesDigest is for this agent's hello. p may be nil.
+func (p *TenantPort) firstPrefixesDigest() string {
+	if p == nil {
+		return ""
+	}
+	return p.Registry.FirstPrefixesDigest()
+}
+
+// firstPrefixesFor is for the leader's answer to a hello. p may be nil.
+func (p *TenantPort) firstPrefixesFor(h *linkpb.Hello) []byte {
+	if p == nil {
+		return nil
+	}
+	return p.Registry.FirstPrefixesFor(h.Server.GetFirstPrefixesDigest())
+}
+
+// learnFirstPrefixes adopts the tenants' first prefixes from another leader. That happens before the link's
+// first heartbeat.
+func (a *Agent) learnFirstPrefixes(w *linkpb.Welcome) {
+	if a.cfg.Tenants != nil && len(w.FirstPrefixes) > 0 && w.ServerId != a.ServerID() {
+		a.cfg.Tenants.Registry.LearnFirstPrefixes(w.FirstPrefixes)
+	}
+}

@@ -887,9 +887,11 @@ type HelloServer struct {
 	// A leader without this setting (--prefer-leader) should hand over to this agent, if it votes.
 	PreferLeader bool `protobuf:"varint,8,opt,name=prefer_leader,json=preferLeader,proto3" json:"prefer_leader,omitempty"`
 	// The machine that the agent may share with others (--machine).
-	Machine       string `protobuf:"bytes,9,opt,name=machine,proto3" json:"machine,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Machine string `protobuf:"bytes,9,opt,name=machine,proto3" json:"machine,omitempty"`
+	// Identifies the tenants' first prefixes that the agent knows. It is empty without a tenants file.
+	FirstPrefixesDigest string `protobuf:"bytes,10,opt,name=first_prefixes_digest,json=firstPrefixesDigest,proto3" json:"first_prefixes_digest,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *HelloServer) Reset() {
@@ -985,6 +987,13 @@ func (x *HelloServer) GetMachine() string {
 	return ""
 }
 
+func (x *HelloServer) GetFirstPrefixesDigest() string {
+	if x != nil {
+		return x.FirstPrefixesDigest
+	}
+	return ""
+}
+
 type Welcome struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Refusal  Welcome_Refusal        `protobuf:"varint,1,opt,name=refusal,proto3,enum=raftlock.link.v1.Welcome_Refusal" json:"refusal,omitempty"`
@@ -994,7 +1003,10 @@ type Welcome struct {
 	// NOT_LEADER: where the leader was last seen.
 	LeaderAddress string `protobuf:"bytes,5,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
 	// Only on the tenants' port.
-	Tenant        *TenantWelcome `protobuf:"bytes,6,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Tenant *TenantWelcome `protobuf:"bytes,6,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The tenants' first prefixes that the leader knows, if the hello names others. They are encoded as in
+	// the data directory.
+	FirstPrefixes []byte `protobuf:"bytes,7,opt,name=first_prefixes,json=firstPrefixes,proto3" json:"first_prefixes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1067,6 +1079,13 @@ func (x *Welcome) GetLeaderAddress() string {
 func (x *Welcome) GetTenant() *TenantWelcome {
 	if x != nil {
 		return x.Tenant
+	}
+	return nil
+}
+
+func (x *Welcome) GetFirstPrefixes() []byte {
+	if x != nil {
+		return x.FirstPrefixes
 	}
 	return nil
 }
@@ -6413,7 +6432,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\vincarnation\x18\x05 \x01(\x04R\vincarnation\x12\x12\n" +
 	"\x04link\x18\x06 \x01(\x04R\x04link\x125\n" +
 	"\x06server\x18\a \x01(\v2\x1d.raftlock.link.v1.HelloServerR\x06server\x12\x18\n" +
-	"\arelayed\x18\b \x01(\bR\arelayed\"\x83\x02\n" +
+	"\arelayed\x18\b \x01(\bR\arelayed\"\xb7\x02\n" +
 	"\vHelloServer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -6423,14 +6442,17 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\rversion_first\x18\x06 \x01(\rR\fversionFirst\x12\x1a\n" +
 	"\bsoftware\x18\a \x01(\tR\bsoftware\x12#\n" +
 	"\rprefer_leader\x18\b \x01(\bR\fpreferLeader\x12\x18\n" +
-	"\amachine\x18\t \x01(\tR\amachine\"\x9b\x03\n" +
+	"\amachine\x18\t \x01(\tR\amachine\x122\n" +
+	"\x15first_prefixes_digest\x18\n" +
+	" \x01(\tR\x13firstPrefixesDigest\"\xc2\x03\n" +
 	"\aWelcome\x12;\n" +
 	"\arefusal\x18\x01 \x01(\x0e2!.raftlock.link.v1.Welcome.RefusalR\arefusal\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1b\n" +
 	"\tserver_id\x18\x03 \x01(\tR\bserverId\x12\x12\n" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\x12%\n" +
 	"\x0eleader_address\x18\x05 \x01(\tR\rleaderAddress\x127\n" +
-	"\x06tenant\x18\x06 \x01(\v2\x1f.raftlock.link.v1.TenantWelcomeR\x06tenant\"\xa7\x01\n" +
+	"\x06tenant\x18\x06 \x01(\v2\x1f.raftlock.link.v1.TenantWelcomeR\x06tenant\x12%\n" +
+	"\x0efirst_prefixes\x18\a \x01(\fR\rfirstPrefixes\"\xa7\x01\n" +
 	"\aRefusal\x12\x17\n" +
 	"\x13REFUSAL_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12REFUSAL_NOT_LEADER\x10\x01\x12\x19\n" +

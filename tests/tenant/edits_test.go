@@ -2,10 +2,12 @@ package tenant
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/devagent"
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
@@ -29,6 +31,29 @@ func TestSortedPrefixesChangeNoName(t *testing.T) {
 	server.Restart(t)
 	server.awaitOutlook(`list "shop/" first again`)
 	c.sidecar("shop", "new").expect(exitLater, "is held by", "run", "--try", "report", "--", "true")
+}
+
+func TestANewServerChangesNoName(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	original := map[string]string{"shop": "locks: [shop/, migrations/]"}
+	c := &cluster{t: t, Cluster: devagent.StartCluster(t, devagent.Config{Bin: bin, Voters: 1, Tenants: original})}
+	first, old := &agent{c.Hosts[0], t}, c.sidecar("shop", "old")
+	old.expect(0, "", "acquire", "report", "--ttl", "1h")
+	old.Kill() // so it tells the next leader nothing
+
+	must(t, c.Tenants.Set(map[string]string{"shop": "locks: [migrations/, shop/]"}))
+	second := &agent{c.AddHost(t), t}
+	second.awaitOutlook("it would refuse new sidecars")
+	first.expect(0, "", "admin", "drain")
+	first.Kill()
+	address := second.Flags[slices.Index(second.Flags, "--bind")+1]
+	sidecar := c.start("new", c.Tenants.SidecarFlags("shop", address)...)
+	sidecar.expect(exitDenied, "changes the first prefix of shop", "run", "report", "--", "true")
+
+	must(t, c.Tenants.Set(original))
+	await(t, "the login", func() bool { _, err := sidecar.Client.Get(limited(t), "report"); return err == nil })
+	sidecar.expect(exitLater, "is held by", "run", "--try", "report", "--", "true")
 }
 
 func TestLeftoversAreReportedAndCanBeReleased(t *testing.T) {

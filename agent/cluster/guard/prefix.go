@@ -12,6 +12,7 @@ import (
 //
 //   - While the tenant uses a default prefix, the leader names that one first, whatever the file's order is.
 //   - The file decides once the tenant is idle, may no longer use that prefix, or uses the file's too.
+//   - If the file would decide, but its first prefix is disputed, a new sidecar is refused.
 //   - Every default prefix in use that is not the file's first is reported.
 
 // reconnectTime is how long sidecars take at most to come back after an edit or an election.
@@ -28,6 +29,13 @@ type defaultPrefix struct {
 // in the state. p may be nil.
 func (p *defaultPrefix) binds(t *tenants.Tenant, hasLocks bool, now time.Duration) bool {
 	return p != nil && t.Has(p.prefix) && (p.sidecars > 0 || hasLocks || now-p.leftAt < reconnectTime)
+}
+
+// needsDisputedPrefix reports whether choosePrefix would give this sidecar a first prefix that the
+// tenant's other sidecars may not have. The caller holds the Guard's mutex.
+func (s *Sidecar) needsDisputedPrefix() bool {
+	return !s.login.OwnPrefix && s.login.DefaultPrefix == nil && s.login.PrefixDisputed() &&
+		!s.guard.prefixes[s.tenant.Name].binds(s.tenant, s.hasLocks, s.clock())
 }
 
 // choosePrefix sets s.prefix. The caller holds the Guard's mutex.

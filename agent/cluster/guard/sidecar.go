@@ -87,6 +87,9 @@ func (s *Sidecar) Enrol(ctx context.Context, l Link) (refusal linkpb.Welcome_Ref
 	s.guard.mu.Lock()
 	defer s.guard.mu.Unlock()
 	s.account, s.link, s.ctx = s.guard.accountOf(s.login.Tenant), l, ctx
+	if s.needsDisputedPrefix() {
+		return linkpb.Welcome_REFUSAL_DENIED, fmt.Sprintf("the leader's tenants file changes the first prefix of %s without confirming it; ask the cluster's operator to correct the file", s.tenant.Name)
+	}
 	if complaint := s.checkPlace(); complaint != "" {
 		s.refused(causeSidecars, "", complaint)
 		return linkpb.Welcome_REFUSAL_QUOTA, complaint

@@ -81,3 +81,52 @@ func TestFaultsOfTheHistory(t *testing.T) {
 		}
 	}
 }
+
+func TestANewServerLearnsTheFirstPrefixes(t *testing.T) {
+	const (
+		original  = "tenants: {bank: {}, shop: {locks: [shop/, both/]}}"
+		sorted    = "tenants: {bank: {}, shop: {locks: [both/, shop/]}}"
+		confirmed = "tenants: {bank: {}, shop: {locks: [both/, shop/], confirm-first-prefix: both/}}"
+	)
+	load := func(r *Registry, text string) *Registry {
+		t.Helper()
+		if err := r.Load(text); err != nil {
+			t.Fatal(err)
+		}
+		return r
+	}
+	join := func(leader *Registry, dir dataDir, text string) *Registry {
+		r := load(registryIn(dir), text)
+		r.LearnFirstPrefixes(leader.FirstPrefixesFor(r.FirstPrefixesDigest()))
+		return r
+	}
+	expect := func(when string, r *Registry, disputed bool) {
+		t.Helper()
+		for _, tenant := range r.Tenants() {
+			login := Login{Tenant: tenant, registry: r}
+			if got := login.PrefixDisputed(); got != (disputed && tenant.Name == "shop") {
+				t.Errorf("%s: the prefix of %s is disputed: %t", when, tenant.Name, got)
+			}
+		}
+		if problems := r.Report(nil).Problems; strings.Contains(fmt.Sprint(problems), "could not start again") != disputed {
+			t.Errorf("%s: the problems are %v", when, problems)
+		}
+	}
+	leader := load(registryIn(dataDir{}), original)
+	same := join(leader, dataDir{}, original)
+	expect("the same file", same, false)
+	if leader.FirstPrefixesFor(same.FirstPrefixesDigest()) != nil || leader.FirstPrefixesFor("") != nil {
+		t.Error("the prefixes go to an agent that does not need them")
+	}
+	expect("a confirmed change", join(leader, dataDir{}, confirmed), false)
+	dir := dataDir{}
+	second := join(leader, dir, sorted)
+	expect("a change", second, true)
+	if err := registryIn(dir).Load(sorted); !errors.Is(err, ErrFirstPrefix) {
+		t.Errorf("a restart: %v", err)
+	}
+	third := join(second, dataDir{}, sorted)
+	expect("all old servers are replaced", third, true)
+	expect("the change is undone", load(second, original), false)
+	expect("the change is confirmed", load(third, confirmed), false)
+}

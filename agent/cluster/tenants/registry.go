@@ -40,6 +40,9 @@ type Config struct {
 type Registry struct {
 	cfg Config
 
+	loading sync.Mutex // guards loaded, and is held while the history changes; lock it before mu
+	loaded  *file
+
 	mu                    sync.Mutex // guards the rest
 	text                  string
 	digest, entriesDigest string // as in linkpb.TenantPort
@@ -47,6 +50,10 @@ type Registry struct {
 	grants                map[string]*grant // the keys are those of file.owners
 	invalid               error             // why the newest file was not loaded
 	history               history
+	historyData           []byte // history, encoded
+	historyDigest         string
+	disputed              []string // the tenants whose first prefix is disputed
+	dispute               error    // describes them
 	remarks               []string
 }
 
@@ -100,6 +107,8 @@ func (r *Registry) Load(text string) error {
 	if err != nil {
 		return err
 	}
+	r.loading.Lock()
+	defer r.loading.Unlock()
 	if err := r.remember(f); err != nil {
 		return err
 	}

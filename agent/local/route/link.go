@@ -42,6 +42,9 @@ func (s *search) serveLink(ctx context.Context, to target) error {
 	}
 	s.noteUnreached("")
 	s.cfg.Log.Info("connected to leader", "leader", welcome.ServerId, "term", welcome.Term)
+	if s.cfg.Welcomed != nil {
+		s.cfg.Welcomed(welcome)
+	}
 	if welcome.Term != s.term {
 		s.term, s.relinks = welcome.Term, 0
 	}

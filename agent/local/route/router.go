@@ -40,7 +40,7 @@ const (
 // ErrEnded means that the Router does not run any more.
 var ErrEnded = errors.New("the router has stopped")
 
-// Config is what New needs. All fields are required.
+// Config is what New needs. All fields are required, except Welcomed.
 type Config struct {
 	// These identify this agent. Address is that of its peer port.
 	Name, Address, ServerID string
@@ -50,6 +50,8 @@ type Config struct {
 	// Server returns what the leader has to know to make this agent a member of Raft. It is
 	// called for each new link.
 	Server func() *linkpb.HelloServer
+	// Welcomed is called when a leader has accepted a link, before the link is used.
+	Welcomed func(*linkpb.Welcome)
 
 	Network link.Network
 	// Others is Network without its shortcut to this agent. It is nil if there is no shortcut.
