@@ -197,8 +197,8 @@ func TestStoryOldClusterIsKept(t *testing.T) {
 			cut.Host.Restart()
 			time.Sleep(time.Minute)
 			for _, m := range append(voters, spare) {
-				if says := m.Agent().Doing(); m.node() == nil || !strings.Contains(says, "stop all agents of the disowned cluster") {
-					c.Fatal("%s runs Raft: %t; it says %q", m.Host.Name, m.node() != nil, says)
+				if m.node() == nil || cut.node() != nil {
+					c.Fatal("%s runs Raft: %t, and the disowned cluster: %t", m.Host.Name, m.node() != nil, cut.node() != nil)
 				}
 			}
 			if next := c.lock(c.open(c.Forwarders[1], "later", ttl), "y"); !ours.Valid() || next.Token > ours.Token+1<<41 {

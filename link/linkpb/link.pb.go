@@ -319,6 +319,7 @@ func (Proposed_Outcome) EnumDescriptor() ([]byte, []int) {
 type Successor_Stage int32
 
 const (
+	// Only its tokens are known: it has stopped for the parent, or is the stopped parent itself.
 	Successor_STAGE_UNSPECIFIED Successor_Stage = 0
 	// It was found to have a leader, so the parent's Raft servers must not run.
 	Successor_STAGE_LEADS Successor_Stage = 1
@@ -4048,11 +4049,11 @@ func (*Question_Order) isQuestion_Question() {}
 
 func (*Question_Recovery) isQuestion_Question() {}
 
-// Successors is what an agent knows about the clusters that were recovered from its own. Every question
-// and answer carries it. The receiver keeps the higher value of each field, so the order does not matter.
+// Successors is what an agent knows about the clusters that have competed with its own. Every question and answer
+// carries it. The receiver keeps the higher values, so the order does not matter.
 type Successors struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The agent's own cluster. Agents of other clusters ignore the message.
+	// The agent's own cluster. A related cluster reads only what is said of itself, and the parent's tokens.
 	Parent        string       `protobuf:"bytes,1,opt,name=parent,proto3" json:"parent,omitempty"`
 	Successors    []*Successor `protobuf:"bytes,2,rep,name=successors,proto3" json:"successors,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4111,8 +4112,10 @@ type Successor struct {
 	LastNumber       uint64 `protobuf:"varint,3,opt,name=last_number,json=lastNumber,proto3" json:"last_number,omitempty"`
 	TokenLeadSeconds uint64 `protobuf:"varint,4,opt,name=token_lead_seconds,json=tokenLeadSeconds,proto3" json:"token_lead_seconds,omitempty"`
 	LongestTtlNanos  uint64 `protobuf:"varint,5,opt,name=longest_ttl_nanos,json=longestTtlNanos,proto3" json:"longest_ttl_nanos,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// One more than the round in which it has disowned the parent, or 0. The stage of the higher round counts.
+	Round         uint32 `protobuf:"varint,6,opt,name=round,proto3" json:"round,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Successor) Reset() {
@@ -4176,6 +4179,13 @@ func (x *Successor) GetTokenLeadSeconds() uint64 {
 func (x *Successor) GetLongestTtlNanos() uint64 {
 	if x != nil {
 		return x.LongestTtlNanos
+	}
+	return 0
+}
+
+func (x *Successor) GetRound() uint32 {
+	if x != nil {
+		return x.Round
 	}
 	return 0
 }
@@ -6754,7 +6764,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12;\n" +
 	"\n" +
 	"successors\x18\x02 \x03(\v2\x1b.raftlock.link.v1.SuccessorR\n" +
-	"successors\"\xb8\x02\n" +
+	"successors\"\xce\x02\n" +
 	"\tSuccessor\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x127\n" +
@@ -6762,7 +6772,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\vlast_number\x18\x03 \x01(\x04R\n" +
 	"lastNumber\x12,\n" +
 	"\x12token_lead_seconds\x18\x04 \x01(\x04R\x10tokenLeadSeconds\x12*\n" +
-	"\x11longest_ttl_nanos\x18\x05 \x01(\x04R\x0flongestTtlNanos\"X\n" +
+	"\x11longest_ttl_nanos\x18\x05 \x01(\x04R\x0flongestTtlNanos\x12\x14\n" +
+	"\x05round\x18\x06 \x01(\rR\x05round\"X\n" +
 	"\x05Stage\x12\x15\n" +
 	"\x11STAGE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vSTAGE_LEADS\x10\x01\x12\x12\n" +

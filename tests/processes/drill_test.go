@@ -118,7 +118,7 @@ func TestDrillOnAClonedVoter(t *testing.T) {
 	}
 	saysAll(t, production, "")
 
-	// Two new disks later, the drill's leader does not stop it again.
+	// Two new disks later, the drill's leader does not stop it again, but stops itself.
 	for _, a := range production {
 		if a != original {
 			a.proc.kill()
@@ -130,7 +130,7 @@ func TestDrillOnAClonedVoter(t *testing.T) {
 	original.proc.kill()
 	others := slices.DeleteFunc(production, func(a *agent) bool { return a == original })
 	clone.start()
-	saysAll(t, others, "stop all agents of the disowned cluster")
+	saysAll(t, []*agent{clone}, "has disowned it")
 	pass(5 * time.Second)
 	grants(others[0])
 }

@@ -28,7 +28,7 @@ func ChildID(parent string, rand io.Reader) (string, error) {
 }
 
 // Descends reports whether cluster was recovered from earlier, directly or through several
-// recoveries.
+// recoveries. Ids do not name their parents, so it is also true for a later generation of another branch.
 func Descends(cluster, earlier string) bool {
 	family, generation := lineage(cluster)
 	earlierFamily, earlierGeneration := lineage(earlier)
@@ -36,9 +36,12 @@ func Descends(cluster, earlier string) bool {
 }
 
 // IsChild reports whether a cluster was made by a recovery or a restore.
-func IsChild(cluster string) bool {
+func IsChild(cluster string) bool { return Generation(cluster) > 0 }
+
+// Generation returns the number of recoveries and restores between a cluster's founding and the cluster.
+func Generation(cluster string) int {
 	_, generation := lineage(cluster)
-	return generation > 0
+	return generation
 }
 
 // lineage splits a cluster id into the original cluster's id and the number of recoveries

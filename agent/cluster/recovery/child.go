@@ -44,6 +44,11 @@ func (r *Recovery) Doing() (wait, decide string) {
 
 // replacedAdvice names both ways out.
 func (r *Recovery) replacedAdvice(child string) string {
+	if own := r.cfg.ClusterID(); !membership.Descends(child, own) {
+		return fmt.Sprintf("this host is in the cluster %s, which has stopped because cluster %s has disowned it, or comes from another recovery; "+
+			"to keep that cluster, move this one's hosts to it; "+
+			"to keep this cluster, stop that one, and run raftlock admin disown on one host of this one; %s", own, child, rivalSteps)
+	}
 	return fmt.Sprintf("this host is in the old cluster %s, from which cluster %s was recovered; "+
 		"to keep the recovered cluster, run raftlock admin follow on each host of the old one; "+
 		"to keep the old cluster, stop the recovered one, and run raftlock admin disown on one host of the old one; %s", r.cfg.ClusterID(), child, rivalSteps)
@@ -208,10 +213,12 @@ func (r *Recovery) forgetChild() {
 }
 
 // isChild reports whether a cluster was recovered from this agent's own. It ignores clusters that
-// the administrator has disowned, and this agent's own unfinished recovery.
+// the administrator has disowned, and this agent's own unfinished recovery. Any other cluster for which this one
+// has stopped counts as a child too.
 func (r *Recovery) isChild(clusterID string) bool {
 	own, rec := r.cfg.ClusterID(), r.record()
-	return own != "" && membership.Descends(clusterID, own) && clusterID != rec.Begun && !r.successors().disowns(clusterID)
+	known := r.successors()
+	return known.stops(clusterID) || own != "" && membership.Descends(clusterID, own) && clusterID != rec.Begun && !known.disowns(clusterID)
 }
 
 // childrenInView returns the sorted ids of the clusters in gossip that were recovered from this

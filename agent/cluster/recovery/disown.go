@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -12,6 +13,9 @@ import (
 
 // hearsayMax is how long another agent may go on saying that a child has a leader, after that leader was stopped.
 const hearsayMax = rivalInterval + 3*askTimeout
+
+// recoveriesMax is about how many recoveries the range of tokens allows.
+const recoveriesMax = 300
 
 // Disowning says what Disown would do.
 type Disowning struct {
@@ -55,7 +59,7 @@ func (r *Recovery) LookToDisown(ctx context.Context) (*Disowning, error) {
 	for _, s := range d.children {
 		d.ClusterID, d.LeaseLeft = s.ID, max(d.LeaseLeft, lasts(max(usualTTL, s.LongestTTL)))
 	}
-	if known := r.successors(); d.ClusterID == "" && len(known) > 0 {
+	if known := r.successors().disowned(); d.ClusterID == "" && len(known) > 0 {
 		d.ClusterID = known[len(known)-1].ID
 	}
 	if d.ClusterID == "" {
@@ -133,22 +137,32 @@ func (r *Recovery) awaitChildren(ctx context.Context, now bool) (*Disowning, err
 	}
 }
 
-// Outranking returns the command that raises the tokens above those of the disowned children, or nil if none is due. A
-// leader must propose it before any other, and call done when it has been applied. If that leader dies before the other
-// voters have heard of it, the next one raises the tokens again, which does no harm.
+// Outranking returns the command that raises the tokens above those of the disowned children, and of clusters that have
+// stopped for this one with higher tokens. It returns nil if none is due. A leader must propose it before any other, and
+// call done when it has been applied. If that leader dies before the other voters have heard of it, the next one
+// raises the tokens again, which does no harm.
 func (r *Recovery) Outranking(s *fsm.State) (c *command.Command, done func()) {
-	due := r.successors().at(stageDisowned)
+	own := r.cfg.ClusterID()
+	due := slices.DeleteFunc(slices.Clone(r.successors()), func(other successor) bool {
+		ahead := other.ID != own && other.Stage != stageLeads && other.LastNumber > s.LastNumber()
+		return other.Stage != stageDisowned && !ahead
+	})
 	if len(due) == 0 {
 		return nil, nil
 	}
 	now := uint64(max(r.cfg.Wall().Unix(), 0))
 	var theirs fsm.Known
 	for i, child := range due {
-		if child.LastNumber == 0 { // it has never answered, so assume what a recovery of this cluster gives
-			child.LeadSeconds = s.LeadSeconds() + fsm.RecoveryLeadSeconds(now)
+		if child.LastNumber == 0 { // it has never answered, so assume what the recoveries in its id give
+			child.LeadSeconds = s.LeadSeconds()
+			for range min(max(membership.Generation(child.ID)-membership.Generation(own), 1), recoveriesMax) {
+				child.LeadSeconds += fsm.RecoveryLeadSeconds(now + child.LeadSeconds)
+			}
 		}
 		theirs.Number, theirs.LeadSeconds = max(theirs.Number, child.LastNumber), max(theirs.LeadSeconds, child.LeadSeconds)
-		due[i].Stage = stageOutranked
+		if child.Stage == stageDisowned {
+			due[i].Stage = stageOutranked
+		}
 	}
 	return s.Outrank(now, theirs), func() { r.learn(due...) }
 }

@@ -45,6 +45,10 @@
 // servers ([Recovery.Obey]). Without those the parent has no leader, so it grants and renews
 // nothing, and its state stays as it is. Disown makes them start again.
 //
+// A disowned cluster stops in the same way when the kept one answers with a leader, and so does one of
+// two children of the same parent. Disown can keep either. The cluster that goes on raises its tokens
+// above those of the stopped one.
+//
 // The successors cannot be in the log, which a stopped cluster cannot write. Instead each agent
 // saves them, and adds them to every question and answer ([Recovery.Successors], [Recovery.Hear]).
 // Agents ask each other to find a leader, to confirm one and to check votes, so a later voter knows

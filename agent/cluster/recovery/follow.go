@@ -26,6 +26,9 @@ func (r *Recovery) Follow(ctx context.Context, clusterID string) (string, error)
 	case rec.Next != nil && (clusterID == "" || clusterID == rec.Next.ClusterID):
 		return rec.Next.ClusterID, nil
 	}
+	if other := r.stoppedBy(); clusterID == "" && other != "" && !membership.Descends(other, own) {
+		return "", Refusal(r.replacedAdvice(other))
+	}
 	children := r.childrenInView()
 	if n := len(rec.Disowned); len(children) == 0 && n > 0 {
 		children = rec.Disowned[n-1:] // let the administrator undo the last disown

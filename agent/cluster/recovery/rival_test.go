@@ -64,7 +64,7 @@ func TestRivalsAndTheirSides(t *testing.T) {
 		}
 		r.cfg.Gossip, r.cfg.Network, r.cfg.ClusterID = n, n, func() string { return c.own }
 		rival := r.findRival(t.Context(), r.relatives())
-		if old := strings.Contains(c.want, "this host is in the old cluster"); r.Stopped() != old {
+		if old := strings.Contains(c.want, "this host is in the old cluster") || slices.Contains(c.others, sibling); r.Stopped() != old {
 			t.Errorf("beside %q, cluster %s stops: %t, want %t", c.others, c.own, r.Stopped(), old)
 		}
 		r.known = nil // like an agent that only hears of the rival, from a leader of the previous release

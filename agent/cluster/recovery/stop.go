@@ -7,16 +7,32 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
-// noteAnswer stops this agent's cluster if the answer shows that a child has a leader.
+// noteAnswer stops this agent's cluster if the answer shows a leader of one that goes before it: one that has disowned it,
+// a child, or of two with equally many recoveries, the one with the higher id. A later disown here overrides each of these.
 func (r *Recovery) noteAnswer(a *linkpb.Answer) {
-	if (answer{Answer: a}).leads() && r.isChild(a.ClusterId) {
-		r.learn(successorOf(a, stageLeads))
+	own := r.cfg.ClusterID()
+	if !(answer{Answer: a}).leads() || !related(own, a.ClusterId) {
+		return
 	}
+	other := successorOf(a, stageLeads)
+	switch ours := entry(a.GetSuccessors(), own); {
+	case ours.GetStage() >= stageDisowned:
+		other.Round = ours.Round + 1
+	case r.isChild(other.ID):
+	case membership.Generation(other.ID) == membership.Generation(own) && other.ID > own:
+	default:
+		return
+	}
+	if r.successors().with(other).stops(other.ID) && r.cfg.Raft.Node() != nil {
+		r.learn(successorOf(r.answerHere(), 0)) // for hearStopped: a stopped server cannot read its tokens
+	}
+	r.learn(other)
 }
 
 // stoppedBy returns the id of a child that has had a leader and is not disowned, or "".

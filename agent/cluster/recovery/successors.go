@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -17,11 +16,13 @@ const (
 	stageOutranked = linkpb.Successor_STAGE_OUTRANKED
 )
 
-// A successor is a child that was found to have a leader, or was disowned. Each field only rises, so agents
-// agree on it without a leader, in whatever order they hear from each other.
+// A successor is a related cluster that has stopped this one, was disowned, or has stopped for this one. What is known
+// of it only rises, so agents agree on it without a leader, in whatever order they hear from each other.
 type successor struct {
 	ID    string                 `json:"id"`
 	Stage linkpb.Successor_Stage `json:"stage"`
+	// Round orders the disowns of two clusters that were kept in turn. Stage begins again in each round.
+	Round uint32 `json:"round,omitempty"`
 	// These are the highest values that its agents have answered. LastNumber is 0 if none with a replica has.
 	LastNumber  uint64        `json:"last_number,omitempty"`
 	LeadSeconds uint64        `json:"lead_seconds,omitempty"`
@@ -48,7 +49,10 @@ func (list successors) with(s successor) successors {
 		return slices.Insert(slices.Clone(list), i, s)
 	}
 	was := list[i]
-	s = successor{s.ID, max(s.Stage, was.Stage), max(s.LastNumber, was.LastNumber), max(s.LeadSeconds, was.LeadSeconds), max(s.LongestTTL, was.LongestTTL)}
+	if was.Round > s.Round || was.Round == s.Round && was.Stage > s.Stage {
+		s.Round, s.Stage = was.Round, was.Stage
+	}
+	s = successor{s.ID, s.Stage, s.Round, max(s.LastNumber, was.LastNumber), max(s.LeadSeconds, was.LeadSeconds), max(s.LongestTTL, was.LongestTTL)}
 	if s != was {
 		list = slices.Clone(list)
 		list[i] = s
@@ -64,6 +68,16 @@ func (list successors) at(stage linkpb.Successor_Stage) successors {
 // disowns reports whether an administrator has disowned this cluster.
 func (list successors) disowns(clusterID string) bool {
 	return slices.ContainsFunc(list, func(s successor) bool { return s.ID == clusterID && s.Stage >= stageDisowned })
+}
+
+// disowned returns those that an administrator has disowned.
+func (list successors) disowned() successors {
+	return slices.DeleteFunc(slices.Clone(list), func(s successor) bool { return s.Stage < stageDisowned })
+}
+
+// stops reports whether this agent's cluster has stopped for that one.
+func (list successors) stops(clusterID string) bool {
+	return slices.ContainsFunc(list, func(s successor) bool { return s.ID == clusterID && s.Stage == stageLeads })
 }
 
 // successors returns what this agent knows, which may not be saved yet.
@@ -99,7 +113,8 @@ func (r *Recovery) Successors() *linkpb.Successors {
 	out := &linkpb.Successors{Parent: r.cfg.ClusterID()}
 	for _, s := range known {
 		out.Successors = append(out.Successors, &linkpb.Successor{
-			ClusterId: s.ID, Stage: s.Stage, LastNumber: s.LastNumber, TokenLeadSeconds: s.LeadSeconds, LongestTtlNanos: uint64(s.LongestTTL),
+			ClusterId: s.ID, Stage: s.Stage, Round: s.Round,
+			LastNumber: s.LastNumber, TokenLeadSeconds: s.LeadSeconds, LongestTtlNanos: uint64(s.LongestTTL),
 		})
 	}
 	return out
@@ -107,16 +122,38 @@ func (r *Recovery) Successors() *linkpb.Successors {
 
 // Hear takes in what another agent has added to a question or an answer. It never blocks.
 func (r *Recovery) Hear(told *linkpb.Successors) {
+	r.hearStopped(told)
 	if told == nil || told.Parent != r.cfg.ClusterID() {
 		return
 	}
 	var news []successor
 	for _, s := range told.Successors {
-		if membership.Descends(s.ClusterId, told.Parent) && len(s.ClusterId) <= idBytesMax {
-			news = append(news, successor{s.ClusterId, s.Stage, s.LastNumber, s.TokenLeadSeconds, time.Duration(s.LongestTtlNanos)})
+		if related(told.Parent, s.ClusterId) && len(s.ClusterId) <= idBytesMax {
+			news = append(news, successor{s.ClusterId, s.Stage, s.Round, s.LastNumber, s.TokenLeadSeconds, time.Duration(s.LongestTtlNanos)})
 		}
 	}
 	r.learn(news...)
+}
+
+// hearStopped learns the tokens of a cluster that has stopped for this one, so that Outranking can exceed them.
+func (r *Recovery) hearStopped(told *linkpb.Successors) {
+	theirs := entry(told, told.GetParent())
+	if theirs == nil || len(theirs.ClusterId) > idBytesMax {
+		return
+	}
+	if own := r.cfg.ClusterID(); related(own, theirs.ClusterId) && entry(told, own).GetStage() == stageLeads {
+		r.learn(successor{ID: theirs.ClusterId, LastNumber: theirs.LastNumber, LeadSeconds: theirs.TokenLeadSeconds})
+	}
+}
+
+// entry returns what another agent has told of this cluster, or nil.
+func entry(told *linkpb.Successors, clusterID string) *linkpb.Successor {
+	for _, s := range told.GetSuccessors() {
+		if s.ClusterId == clusterID {
+			return s
+		}
+	}
+	return nil
 }
 
 // keep adds successors to the record. It also sets the two fields by which the previous release goes.
@@ -131,6 +168,7 @@ func (rec *record) keep(known successors) {
 		switch {
 		case s.Stage == stageLeads:
 			rec.Child = s.ID
+			rec.Disowned = slices.DeleteFunc(slices.Clone(rec.Disowned), func(id string) bool { return id == s.ID })
 		case s.Stage >= stageDisowned && !slices.Contains(rec.Disowned, s.ID):
 			rec.Disowned = append(slices.Clone(rec.Disowned), s.ID)
 		}

@@ -13,7 +13,7 @@ func (s *Server) Outrank() {
 	}
 }
 
-// outrank raises the tokens above those of a disowned cluster, if that is due and not under way.
+// outrank raises the tokens above those of a disowned or stopped cluster, if that is due and not under way.
 func (l *leading) outrank(state *fsm.State) {
 	if l.server.cfg.Outranking == nil || !l.outranks.CompareAndSwap(false, true) {
 		return
@@ -26,9 +26,9 @@ func (l *leading) outrank(state *fsm.State) {
 		}
 		done()
 		if log := l.server.cfg.Consensus.Log; r.Code == command.Code_CODE_OK {
-			log.Info("raised the fencing tokens above those of the disowned cluster")
+			log.Info("raised the fencing tokens above those of the other cluster")
 		} else {
-			log.Error("cannot raise the fencing tokens above those of the disowned cluster", "reason", r.Detail)
+			log.Error("cannot raise the fencing tokens above those of the other cluster", "reason", r.Detail)
 		}
 	}
 	if c == nil || l.leadership.Propose(consensus.Proposal{Command: c, Vital: true, Done: applied}) != nil {

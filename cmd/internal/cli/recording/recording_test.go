@@ -115,8 +115,8 @@ var agentSituations = []situation{
 		w.disownWhileCutOff(w.Voters[2])
 		return w.Voters[1]
 	}, nil},
-	{"rival-of-the-recovered-cluster", func(w *world) *sim.Member {
-		w.disownWhileCutOff(w.Voters[2])
+	{"disowned-cluster-has-stopped", func(w *world) *sim.Member {
+		w.disownAndHeal(w.Voters[2])
 		return w.Voters[2]
 	}, nil},
 	{"two-clusters", func(w *world) *sim.Member {

@@ -178,8 +178,20 @@ func (w *world) recoverByMistake(m *sim.Member) (heal func()) {
 	return heal
 }
 
-// disownWhileCutOff leaves two clusters that see each other, and that both have a leader.
+// disownWhileCutOff leaves two clusters that see each other, and that both have a leader, because the
+// disowned one's questions are lost.
 func (w *world) disownWhileCutOff(m *sim.Member) {
+	w.W.OnFrame(func(f *sim.Frame) sim.Action {
+		if f.From == m.Host.Name && strings.HasPrefix(f.Kind, "ask/recovery") && !strings.HasSuffix(f.Kind, "-reply") {
+			return sim.Cut
+		}
+		return sim.Deliver
+	})
+	w.disownAndHeal(m)
+}
+
+// disownAndHeal disowns a cluster that is only cut off, and then lets the two meet.
+func (w *world) disownAndHeal(m *sim.Member) {
 	defer w.recoverByMistake(m)()
 	_, err := w.Voters[0].Agent().Recovery().Disown(context.Background(), true)
 	must(w.t, err)
