@@ -17,6 +17,8 @@
 //	told           the work was told to stop; once for each call of the work
 //	end            the work is about to return or to fail
 //	done COMMAND   the call of stop, resign, release, close or extend has returned
+//	timeout resign resign has reported a timeout instead
+//	handle STATE   the answer to "work check": valid or invalid
 //	error TEXT     that call has failed instead
 //	ended TEXT     the call of the managed work has ended. TEXT is its error, or anything if it has none
 //
@@ -29,6 +31,7 @@
 //	work return     return without an error, whether told or not
 //	work fail       fail with an error whose text is "broken step"
 //	work extend MS  extend the maximum time; then "done extend"
+//	work check      print whether the work's handle is valid; no "done"
 //	work resign     resign; then "done resign"
 //	work close      close the client; then "done close"
 //
@@ -45,7 +48,7 @@
 // but must not contain another phrase, except that "lost" may come with "revoked" or "maximum time".
 // Each comes once for each cause:
 //
-//	did not return within the grace   resign or close frees the lock while the work runs
+//	did not return within the grace   the grace of resign or close has ended, and the work keeps its lock
 //	revoked                           at the revocation, and not only at the loss that may follow
 //	maximum time                      when it ends
 //	lost                              when the lock is lost; not after a release or a close in time

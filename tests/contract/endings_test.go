@@ -26,11 +26,10 @@ type ending struct {
 
 var (
 	asReleased = records{audit: "released", metric: "released", history: "RELEASED"}
-	asClosed   = records{audit: "released", metric: "session_ended", history: "SESSION_ENDED"}
 	asExited   = records{cause: "process_exited", audit: "lost EXITED", metric: "session_ended", history: "SESSION_ENDED"}
 	asRevoked  = records{cause: "revoked", audit: "lost REVOKED", metric: "revoked", history: "REVOKED"}
-	// When the grace ends, Python releases the lock and closes the session in two threads.
-	pythonsClose = map[string]records{"Python": {audit: "released", metric: "released or session_ended", history: "RELEASED or SESSION_ENDED"}}
+	// When the work has returned, its release and the end of the closed session race.
+	asClosed = records{audit: "released", metric: "released or session_ended", history: "RELEASED or SESSION_ENDED"}
 
 	libraries  = []string{"Go", "Python", "Node", "Java"}
 	columns    = append(slices.Clone(libraries), "run")
@@ -54,8 +53,12 @@ var endings = []ending{
 	},
 	{
 		name: "resignation", clients: []string{"Go", "Python"}, times: shortGrace,
-		story: func(t *endingTrial) { t.send("resign") },
-		told:  graceEnded, records: asReleased,
+		story: func(t *endingTrial) {
+			t.send("resign")
+			t.expectWarning(graceEnded)
+			t.finishWork()
+		},
+		told: graceEnded, records: asReleased,
 	},
 	{
 		name: "forwarded-signal", clients: []string{"run"}, times: calm,
@@ -64,8 +67,12 @@ var endings = []ending{
 	},
 	{
 		name: "close", always: true, clients: libraries, times: shortGrace,
-		story: func(t *endingTrial) { t.send("close") },
-		told:  graceEnded, records: asClosed, except: pythonsClose,
+		story: func(t *endingTrial) {
+			t.send("close")
+			t.expectWarning(graceEnded)
+			t.finishWork()
+		},
+		told: graceEnded, records: asClosed,
 	},
 	{
 		name: "kill", always: true, times: calm,
@@ -181,9 +188,10 @@ var endings = []ending{
 			t.host.Kill()
 			t.send("close")
 			t.expectWarning(graceEnded)
+			t.finishWork()
 			t.host.Restart(t)
 		},
-		told: graceEnded, records: asClosed, except: pythonsClose,
+		told: graceEnded, records: asClosed,
 	},
 	{
 		name: "restart-revocation-now", times: calm,

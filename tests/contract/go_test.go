@@ -109,7 +109,10 @@ func goWorker(args []string) {
 		case "stop":
 			stop()
 		case "resign":
-			err = e.Resign(ctx)
+			if err = e.Resign(ctx); errors.Is(err, context.DeadlineExceeded) {
+				fmt.Println("timeout resign")
+				return
+			}
 		case "release":
 			err = e.Term().Unlock(ctx)
 		case "close":
@@ -133,6 +136,8 @@ func goWorker(args []string) {
 			switch line := <-queue; line {
 			case "return":
 				return nil
+			case "check":
+				fmt.Println("handle", map[bool]string{true: "valid", false: "invalid"}[term.Valid()])
 			case "fail":
 				return errors.New("broken step")
 			default:

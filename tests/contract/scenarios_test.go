@@ -111,11 +111,10 @@ var scenarios = []scenario{
 		t.startWork(times{ttl: never, grace: 2 * time.Second})
 		sent := t.send("resign")
 		t.expectTold()
-		t.expectFree()
+		t.expect("timeout resign")
 		t.expectSince(sent, 2*time.Second)
-		t.expect("done resign")
-		t.expectWarning(graceEnded)
-		t.finishLateWork()
+		t.expectKeptForWork()
+		t.expectNextTerm()
 		t.expectLog(graceEnded)
 	}},
 	{"resign-from-the-work", resignRow, with("resign"), func(t *trial) {
@@ -175,11 +174,9 @@ var scenarios = []scenario{
 		t.startWork(times{ttl: never})
 		sent := t.send("close")
 		t.expectTold()
-		t.expectFree()
-		t.expectSince(sent, defaultGrace)
 		t.expect("done close")
-		t.expectWarning(graceEnded)
-		t.finishWork()
+		t.expectSince(sent, defaultGrace)
+		t.expectKeptForWork()
 		t.expect("ended")
 		t.expectLog(graceEnded, lost)
 	}},
@@ -197,13 +194,29 @@ var scenarios = []scenario{
 	{"close-from-the-work-past-the-grace", closeRow, with("close"), func(t *trial) {
 		t.startWork(times{ttl: never, grace: 2 * time.Second})
 		sent := t.send("work close")
-		t.expectFree()
+		t.expectWarning(graceEnded)
 		t.expectSince(sent, 2*time.Second)
 		t.expect("done close")
 		t.expectTold()
-		t.finishWork()
+		t.expectKeptForWork()
 		t.expect("ended")
 		t.expectLog(graceEnded, lost)
+	}},
+	{"close-renews-until-revoked", closeRow, with("close"), func(t *trial) {
+		t.startWork(times{ttl: short, grace: time.Millisecond})
+		t.send("close")
+		t.expect("done close")
+		time.Sleep(short)
+		t.expectHeld()
+		t.revoke()
+		t.expectFree()
+	}},
+	{"close-until-the-maximum-time", closeRow, func(k kind) bool { return k.has("close") && k.has("maximum") }, func(t *trial) {
+		t.startWork(times{ttl: never, grace: time.Millisecond, atMost: short})
+		t.send("close")
+		t.expect("done close")
+		t.expectFree()
+		t.expectSince(t.began, short)
 	}},
 	{"close-without-work", closeRow, func(k kind) bool { return k.has("close") && !k.tries }, func(t *trial) {
 		t.startStandby(calm)

@@ -242,6 +242,20 @@ func (t *trial) finishWork() {
 	t.expect("end")
 }
 
+// expectKeptForWork follows the end of the grace: the handle is invalid, and the lock is free only when the
+// work has returned.
+func (t *trial) expectKeptForWork() {
+	t.Helper()
+	t.expectWarning(graceEnded)
+	t.send("work check")
+	if state := t.expect("handle"); state != "invalid" {
+		t.Fatalf("after the grace, the work's handle is %s", state)
+	}
+	t.expectHeld()
+	t.finishWork()
+	t.expectFree()
+}
+
 // expectNextTerm checks what follows a term that has ended: another one, or the end of the call.
 func (t *trial) expectNextTerm() {
 	t.Helper()
