@@ -54,10 +54,15 @@ func (l *Lock) enter(ctx context.Context) (*Lock, error) {
 	case h.convert != nil && h.convert.sharing():
 		return nil, invalid("only an exclusive lock can be entered again, and this one is being downgraded")
 	}
-	again := &Lock{session: s, name: h.name, seq: h.seq, again: h, lost: h.lost, revoked: h.revoked, asked: h.asked}
+	return h.newHandle(ctx), nil
+}
+
+// newHandle adds a handle to the grant whose original handle is l. The caller holds the session's mutex.
+func (l *Lock) newHandle(ctx context.Context) *Lock {
+	again := &Lock{session: l.session, name: l.name, seq: l.seq, again: l, lost: l.lost, revoked: l.revoked, asked: l.asked}
 	again.makeContext(ctx)
-	h.entered = append(h.entered, again)
-	return again, nil
+	l.entered = append(l.entered, again)
+	return again
 }
 
 // hold returns the original handle of the grant: l itself, unless l came from LockAgain.

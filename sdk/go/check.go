@@ -76,6 +76,21 @@ func checkMinimumTime(parameter string, d time.Duration) error {
 	if d < 0 || d > HoldAtLeastMax {
 		return invalid("%s must be 0 to 366 days, got %v", parameter, d)
 	}
+	return checkUnit(parameter, d)
+}
+
+func checkMaximumTime(parameter string, d time.Duration) error {
+	if d <= 0 {
+		return invalid("%s must be positive, got %v", parameter, d)
+	}
+	return checkUnit(parameter, d)
+}
+
+// checkUnit rejects a duration that must be a number without its unit, as in WithHoldAtLeast(300).
+func checkUnit(parameter string, d time.Duration) error {
+	if d > 0 && d < time.Millisecond {
+		return invalid("%s must be at least 1ms, got %v. A time.Duration counts nanoseconds: multiply the number by its unit, such as time.Second", parameter, d)
+	}
 	return nil
 }
 

@@ -6,7 +6,7 @@
 //	defer client.Close()
 //	lock, err := client.Lock(ctx, "nightly-report")
 //	...
-//	defer lock.Unlock(ctx)
+//	defer func() { err = cmp.Or(err, lock.Unlock(ctx)) }() // it reports a lost lock
 //	token, err := lock.Token() // send it with every write; the store refuses lower ones
 //
 // Most programs need only these:
@@ -84,7 +84,8 @@
 // heartbeats), a reader for the current stream, and watchDeadlines (marks locks as lost when their
 // deadline passes). A Member has two: run and a reader. A Client has those of its own session,
 // and gRPC's for its shared connection. They end with Client.Close. An election has one while it
-// waits or works. None of these calls your logger: another goroutine does, while there are lines to log.
+// waits or works. If its work outlasts the grace of Close, the session's goroutines and one more go on until
+// that work returns. None of these calls your logger: another goroutine does, while there are lines to log.
 //
 // The SDK calls your logger, your dialer and your tracer provider only while it holds no
 // mutex. The functions of WithClock and WithRand may be called with a mutex held, so they must not

@@ -28,7 +28,8 @@ var (
 	// ErrStaleToken: the lock has been granted again since, with a newer token.
 	ErrStaleToken = errors.New("stale token")
 	// ErrLost: this handle no longer holds the lock, and never will again. Stop the work
-	// that the lock protected. To go on, call Lock again.
+	// that the lock protected. Its writes may have been committed, so repeat it only with a key
+	// against repeats.
 	ErrLost = errors.New("lock lost")
 	// ErrNotFound: the object named in the request does not exist, for example the
 	// session to join.
@@ -288,6 +289,11 @@ func lostError(r raftlockv1.Reason, detail string) *Error {
 		e.cause = sentinel(r)
 	}
 	return e
+}
+
+// lostWithSession returns the error of a lock whose session has ended.
+func lostWithSession(ended error) *Error {
+	return &Error{Reason: raftlockv1.Reason_REASON_LOST, Applied: AppliedNo, cause: ended}
 }
 
 // endReasonError returns the error for the reason with which the agent ended a session.

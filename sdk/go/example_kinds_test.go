@@ -1,6 +1,7 @@
 package raftlock_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,13 @@ func open(ctx context.Context) *raftlock.Session {
 	return session
 }
 
+// unlock releases a lock, and reports if it was lost during the work.
+func unlock(ctx context.Context, lock interface{ Unlock(context.Context) error }) {
+	if err := lock.Unlock(ctx); err != nil {
+		log.Print(err)
+	}
+}
+
 // Many can read a configuration at the same time. Nobody can write it meanwhile.
 func ExampleSession_RLock() {
 	ctx := context.Background()
@@ -29,12 +37,12 @@ func ExampleSession_RLock() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer reader.Unlock(ctx)
+	defer unlock(ctx, reader)
 	another, err := session.RLock(ctx, "config")
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer another.Unlock(ctx)
+	defer unlock(ctx, another)
 
 	_, err = session.TryLock(ctx, "config") // a writer
 	fmt.Println("both read:", reader.Valid() && another.Valid())
@@ -59,7 +67,7 @@ func ExampleWithPermits() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		defer card.Unlock(ctx)
+		defer unlock(ctx, card)
 		fmt.Println("use card", card.Permit())
 	}
 	// Output:
@@ -82,7 +90,7 @@ func ExampleWithHoldAtLeast() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer lock.Unlock(ctx)
+	defer unlock(ctx, lock)
 	fmt.Println("write the report")
 	// Output: write the report
 }
@@ -97,7 +105,7 @@ func ExampleWithHoldAtMost() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer lock.Unlock(ctx)
+	defer unlock(ctx, lock)
 	token, err := lock.Token()
 	if err == nil {
 		err = write(lock.Context(), token) // the context ends after an hour
@@ -136,7 +144,7 @@ func ExampleLock_Downgrade() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer lock.Unlock(ctx)
+	defer unlock(ctx, lock)
 	fmt.Println("write alone")
 	if err := lock.Downgrade(ctx); err != nil {
 		log.Fatal(err)
@@ -166,7 +174,7 @@ func ExampleLock_Upgrade() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer lock.Unlock(ctx)
+	defer unlock(ctx, lock)
 	token, err := lock.Token() // it is a new one
 	if err == nil {
 		err = write(lock.Context(), token)
@@ -187,7 +195,7 @@ func ExampleSession_LockAll() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer accounts.Unlock(ctx)
+	defer unlock(ctx, accounts)
 	for _, lock := range accounts {
 		fmt.Println(lock.Name())
 	}
@@ -202,21 +210,21 @@ func ExampleSession_LockAgain() {
 	session := open(ctx)
 	defer session.Close(ctx)
 
-	addLine := func(ctx context.Context, line string) error {
+	addLine := func(ctx context.Context, line string) (err error) {
 		lock, err := session.LockAgain(ctx, "invoice/12")
 		if err != nil {
 			return err
 		}
-		defer lock.Unlock(ctx)
+		defer func() { err = cmp.Or(err, lock.Unlock(ctx)) }()
 		fmt.Println("add", line)
 		return nil
 	}
-	addLines := func(ctx context.Context, lines ...string) error {
+	addLines := func(ctx context.Context, lines ...string) (err error) {
 		lock, err := session.LockAgain(ctx, "invoice/12")
 		if err != nil {
 			return err
 		}
-		defer lock.Unlock(ctx)
+		defer func() { err = cmp.Or(err, lock.Unlock(ctx)) }()
 		for _, line := range lines {
 			if err := addLine(lock.Context(), line); err != nil { // it does not wait for its caller
 				return err
@@ -246,7 +254,7 @@ func ExampleLock_Asked() {
 		log.Print(err)
 		return
 	}
-	defer lock.Unlock(ctx)
+	defer unlock(ctx, lock)
 	for part := range 1000 {
 		select {
 		case <-lock.Asked():

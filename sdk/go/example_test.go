@@ -31,7 +31,11 @@ func Example() {
 		log.Print(err)
 		return
 	}
-	defer lock.Unlock(ctx)
+	defer func() {
+		if err := lock.Unlock(ctx); err != nil {
+			log.Print(err) // the lock may have been lost during the work
+		}
+	}()
 
 	token, err := lock.Token()
 	if err != nil {
@@ -57,7 +61,11 @@ func ExampleLock_Context() {
 		log.Print(err)
 		return
 	}
-	defer lock.Unlock(ctx)
+	defer func() {
+		if err := lock.Unlock(ctx); err != nil {
+			log.Print(err) // the lock may have been lost during the work
+		}
+	}()
 
 	work, stop := context.WithCancelCause(lock.Context())
 	defer stop(nil)
@@ -90,6 +98,10 @@ func ExampleSession_TryLock() {
 		log.Print(err)
 		return
 	}
-	defer lock.Unlock(ctx)
+	defer func() {
+		if err := lock.Unlock(ctx); err != nil {
+			log.Print(err) // the lock may have been lost during the work
+		}
+	}()
 	fmt.Println("it is ours")
 }

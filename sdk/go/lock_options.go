@@ -46,11 +46,14 @@ func WithPermits(n int) LockOption {
 }
 
 // WithHoldAtLeast keeps the lock taken for at least d after the grant, even if its holder
-// unlocks it or dies before that. d is at most HoldAtLeastMax.
+// unlocks it or dies before that. d is 0, or a millisecond to HoldAtLeastMax.
 //
 // Suppose that cron starts the same job on fifty hosts in the same minute, and the job takes a
 // second. With TryLock and a minimum time of five minutes, one host runs the job, and the others
 // get ErrHeld, although the first host has finished long ago.
+//
+// A try that waits out an outage could come after those five minutes, and run the job again. So unless its
+// context has a deadline, TryLock gives up after half of d, but not before 5 s, with context.DeadlineExceeded.
 //
 // A shared lock has no minimum time: RLock with this option fails with ErrInvalid. If the cluster
 // does not know minimum times yet, Lock fails with ErrUnsupported, as RLock does.
@@ -74,10 +77,10 @@ func WithHoldAtLeast(d time.Duration) LockOption {
 // length calls Lock.Extend after each step.
 //
 // The SDK cannot stop your code. So let the work end with Lock.Context, and send the token with
-// every write. d must be positive. It does not include the time that Lock waits.
+// every write. d is at least a millisecond. It does not include the time that Lock waits.
 func WithHoldAtMost(d time.Duration) LockOption {
-	if d <= 0 {
-		return invalidOption(invalid("WithHoldAtMost: the duration must be positive, got %v", d))
+	if err := checkMaximumTime("WithHoldAtMost: the duration", d); err != nil {
+		return invalidOption(err)
 	}
 	return func(a *raftlockv1.Acquire) { requestOf(a).atMost = d }
 }

@@ -73,7 +73,7 @@ func TestBadArgumentsOfAClient(t *testing.T) {
 		"Owner must be valid UTF-8":                    errorOf(c.Acquire(ctx, PlainAcquire{Lock: "a", Owner: "\xff"})),
 		"at most 4096 bytes, got 4097":                 acquire(PlainAcquire{Metadata: map[string]string{"k": strings.Repeat("x", metadataBytesMax)}}),
 		"permits (2) cannot be combined":               acquire(PlainAcquire{Shared: true, Permits: 2}),
-		"a minimum time (1ns) cannot be combined":      acquire(PlainAcquire{Shared: true, HoldAtLeast: 1}),
+		"a minimum time (1s) cannot be combined":       acquire(PlainAcquire{Shared: true, HoldAtLeast: time.Second}),
 		"Permits must be 1 to 4096, got 4097":          acquire(PlainAcquire{Permits: permitsMax + 1}),
 		`get "a": invalid request: option 1 is nil`:    errorOf(c.Get(ctx, "a", nil)),
 		"TTL must be 200ms to 24h, got -1s":            acquire(PlainAcquire{TTL: -time.Second}),

@@ -9,7 +9,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -51,8 +50,6 @@ type config struct {
 	// lines takes what the SDK's own goroutines log. A client shares it with its own session and its members.
 	lines  *logqueue.Queue
 	getpid func() int
-	// wrongUnits has the parameters that warnOfUnit has logged. A client shares it with all its sessions.
-	wrongUnits *sync.Map
 	// tracers is nil for the global provider.
 	tracers trace.TracerProvider
 
@@ -129,8 +126,9 @@ func WithClock(clock func() time.Duration) Option {
 // shorter than an election (up to 3 s), locks do not survive a leader's crash.
 func WithTTL(ttl time.Duration) Option { return func(c *config) { c.ttl = ttl } }
 
-// WithGrace sets how long Close and Election.Resign wait for the work of Election.Run to return, before
-// they release its lock all the same. The default is DefaultGrace. With 0 they do not wait.
+// WithGrace sets how long Close and Election.Resign wait for the work of Election.Run to return. After
+// that, the work's handle is invalid, but its lock stays taken until it returns. The default is DefaultGrace.
+// With 0 they do not wait.
 func WithGrace(grace time.Duration) Option { return func(c *config) { c.grace = grace } }
 
 // WithLeaseOnExit keeps the session's locks held after the process exits, until the
@@ -167,8 +165,7 @@ func defaults() config {
 		grace:  DefaultGrace,
 		getpid: os.Getpid,
 
-		wrongUnits: new(sync.Map),
-		listPart:   listPartMax,
+		listPart: listPartMax,
 	}
 	if os.Getenv("RAFTLOCK_SOCKET") != "" {
 		c.socket = Socket()
@@ -206,6 +203,9 @@ func (c config) apply(opts []Option) (config, error) {
 	if c.grace < 0 {
 		return c, invalid("WithGrace: the grace must not be negative, got %v", c.grace)
 	}
+	if err := checkUnit("WithGrace: a grace other than 0", c.grace); err != nil {
+		return c, err
+	}
 	if c.dialer == nil && (c.socket == "" || len(c.socket) > socketPathMax) {
 		return c, invalid("the socket path must have 1 to %d bytes, got %q (%d bytes)", socketPathMax, c.socket, len(c.socket))
 	}
@@ -216,7 +216,6 @@ func (c config) apply(opts []Option) (config, error) {
 		c.log = noLog
 	}
 	c.lines = new(logqueue.Queue)
-	c.warnOfUnit("the time of WithGrace", c.grace)
 	if c.clock == nil {
 		if c.clock, c.noClock = hostClock(); c.noClock != nil {
 			c.clock = processClock()

@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/sdk/go/internal/managed"
 )
 
 // reopenPause is how long a call waits before it is repeated in a new session.
@@ -36,9 +37,11 @@ func (c *Client) Lock(ctx context.Context, name string, opts ...LockOption) (*Lo
 }
 
 // TryLock is Session.TryLock in the client's own session; see Client.Lock. Like every lock call, it
-// waits for the agent and the cluster until ctx ends.
+// waits for the agent and the cluster until ctx ends, or until the time limit of WithHoldAtLeast.
 func (c *Client) TryLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
-	return c.take(ctx, exclusiveLock, tryCall, name, opts)
+	return limitTry(ctx, minimumTimeOf(opts), func(ctx context.Context) (*Lock, error) {
+		return c.take(ctx, exclusiveLock, tryCall, name, opts)
+	})
 }
 
 // RLock is Session.RLock in the client's own session; see Client.Lock.
@@ -227,13 +230,13 @@ func (o *ownSession) isClosed() bool {
 	return o.closed
 }
 
-// close ends the session, and waits at most graceMax for the cluster.
-func (o *ownSession) close() error {
+// close ends the session, and waits at most graceMax for the cluster. If this work keeps a lock, it does not wait.
+func (o *ownSession) close(work *managed.Group) error {
 	o.mu.Lock()
 	s := o.session
 	o.closed = true
 	o.mu.Unlock()
-	if s == nil {
+	if s == nil || s.closeAfter(work) {
 		return nil
 	}
 	s.mu.Lock()

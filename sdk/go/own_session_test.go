@@ -199,7 +199,7 @@ func TestClientReportsAMaximumTimeThatEndsAtOnce(t *testing.T) {
 		c, _ := NewClient(WithDialer(f.dial), WithLogger(new(logBook).logger()), WithClock(func() time.Duration {
 			now := f.host.now()
 			if granting.CompareAndSwap(true, false) {
-				f.host.jump(time.Microsecond)
+				f.host.jump(time.Millisecond)
 			}
 			return now
 		}))
@@ -210,7 +210,7 @@ func TestClientReportsAMaximumTimeThatEndsAtOnce(t *testing.T) {
 			granting.Store(true)
 			f.strangerLeaves("a")
 		})
-		if _, err := c.Lock(t.Context(), "a", WithHoldAtMost(time.Microsecond)); !errors.Is(err, ErrLost) {
+		if _, err := c.Lock(t.Context(), "a", WithHoldAtMost(time.Millisecond)); !errors.Is(err, ErrLost) {
 			t.Error(err)
 		}
 	})

@@ -47,7 +47,6 @@ func (s *Session) lockAll(ctx context.Context, names []string, opts []LockOption
 		if r.err != nil {
 			return nil, fmt.Errorf("lock %q: %w", name, r.err)
 		}
-		s.cfg.warnOfUnits(r)
 		atMost = r.atMost
 	}
 	c := &collector{session: s, trace: t, opts: opts, order: slices.Clone(names), held: map[string]*Lock{}, keepFor: initialKeepFor}

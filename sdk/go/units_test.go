@@ -1,50 +1,44 @@
 package raftlock
 
 import (
-	"fmt"
+	"errors"
 	"strings"
 	"testing"
 	"time"
 )
 
-func TestDurationWithoutItsUnitIsWarnedOfOnce(t *testing.T) {
-	// Results are ignored where the lock may be lost at once, or the fake agent lacks the call.
-	for name, call := range map[string]func(t *testing.T, c *Client, lock string, d time.Duration){
-		"WithHoldAtLeast": func(t *testing.T, c *Client, lock string, d time.Duration) {
-			if _, err := c.TryLock(t.Context(), lock, WithHoldAtLeast(d)); err != nil {
-				t.Error(err)
-			}
+func TestDurationWithoutItsUnitIsRefused(t *testing.T) {
+	for name, call := range map[string]func(t *testing.T, c *Client, d time.Duration) error{
+		"WithHoldAtLeast": func(t *testing.T, c *Client, d time.Duration) error {
+			return errorOf(c.TryLock(t.Context(), "a", WithHoldAtLeast(d)))
 		},
-		"WithHoldAtMost": func(t *testing.T, c *Client, lock string, d time.Duration) {
-			_, _ = c.Lock(t.Context(), lock, WithHoldAtMost(d))
+		"WithHoldAtMost": func(t *testing.T, c *Client, d time.Duration) error {
+			return errorOf(c.Lock(t.Context(), "a", WithHoldAtMost(d)))
 		},
-		"WithHoldAtMost in LockAll": func(t *testing.T, c *Client, lock string, d time.Duration) {
-			_, _ = c.LockAll(t.Context(), []string{lock}, WithHoldAtMost(d))
+		"WithHoldAtMost in LockAll": func(t *testing.T, c *Client, d time.Duration) error {
+			return errorOf(c.LockAll(t.Context(), []string{"a"}, WithHoldAtMost(d)))
 		},
-		"Extend": func(t *testing.T, c *Client, lock string, d time.Duration) {
-			l, err := c.Lock(t.Context(), lock)
-			if err != nil {
-				t.Fatal(err)
-			}
-			_ = l.Extend(d)
+		"Extend": func(t *testing.T, c *Client, d time.Duration) error {
+			l := granted(t)(c.Lock(t.Context(), "a"))
+			defer l.StartUnlock()
+			return l.Extend(d)
 		},
-		"WithGrace": func(t *testing.T, c *Client, _ string, d time.Duration) {
-			if _, err := c.cfg.apply([]Option{WithGrace(d)}); err != nil {
-				t.Error(err)
-			}
-		},
-		"PlainAcquire.HoldAtLeast": func(t *testing.T, c *Client, lock string, d time.Duration) {
-			_, _ = c.Acquire(t.Context(), PlainAcquire{Lock: lock, Owner: "me", HoldAtLeast: d})
+		"WithGrace": func(_ *testing.T, _ *Client, d time.Duration) error { return errorOf(NewClient(WithGrace(d))) },
+		"HoldAtLeast of a plain lock": func(_ *testing.T, _ *Client, d time.Duration) error {
+			return PlainAcquire{Lock: "a", HoldAtLeast: d}.validate()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withClient(t, func(t *testing.T, _ *fakes, c *Client, log *logBook) {
-				for _, d := range []time.Duration{0, time.Millisecond, 300, 600_000} {
-					call(t, c, fmt.Sprint(d), d)
+			withClient(t, func(t *testing.T, _ *fakes, c *Client, _ *logBook) {
+				for _, d := range []time.Duration{300, 600_000} {
+					err := call(t, c, d)
+					if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), strings.Fields(name)[0]) ||
+						!strings.Contains(err.Error(), "at least 1ms, got "+d.String()) {
+						t.Errorf("%v: %v", d, err)
+					}
 				}
-				want := strings.Fields(name)[0] + " is only 300ns"
-				if !log.has("WARN", want) || strings.Count(log.String(), " is only ") != 1 {
-					t.Errorf("want one warning with %q, got:\n%s", want, log)
+				if err := call(t, c, time.Millisecond); err != nil {
+					t.Errorf("1ms: %v", err)
 				}
 			})
 		})

@@ -10,8 +10,13 @@ import (
 	"github.com/raftlock/raftlock/internal/traceparent"
 )
 
+// mayHaveCommitted ends the error of Unlock for a lost lock, which could be taken for a failure of the work.
+const mayHaveCommitted = "The work ran to its end, so its writes may have been committed."
+
 // Unlock releases the lock and returns when the cluster has applied that. As soon as
-// Unlock is called, the handle is invalid.
+// Unlock is called, the handle is invalid. Check the error, because it is the last report of a loss:
+//
+//	defer func() { err = cmp.Or(err, lock.Unlock(ctx)) }()
 //
 // If ctx has already ended (because the request that it belonged to was cancelled, for
 // example), Unlock still works, but waits for a few seconds at most. If ctx ends while
@@ -19,11 +24,11 @@ import (
 // Call Unlock again to wait longer: repeated calls return the result of the first
 // release.
 //
-// If the agent is gone, Unlock returns when the lease has ended by this host's clock. So
-// "defer lock.Unlock(context.Background())" is fine. The error then matches both ErrLost
-// and ErrExpired, and says AppliedUnknown.
+// If the agent is gone, Unlock returns when the lease has ended by this host's clock, so ctx needs no
+// deadline. The error then matches both ErrLost and ErrExpired, and says AppliedUnknown.
 //
-// Other errors: ErrLost if the lock was lost before, ErrSessionEnded, ctx's.
+// Other errors: ErrLost if the lock was lost before, ErrSessionEnded, ctx's. None of them means that
+// the work's writes have failed.
 func (l *Lock) Unlock(ctx context.Context) error {
 	s := l.session
 	if s.forked() {
@@ -79,8 +84,11 @@ func (s *Session) leaseEndedError() error {
 }
 
 func (l *Lock) unlockError(err error) error {
-	if err == nil {
+	switch {
+	case err == nil:
 		return nil
+	case errors.Is(err, ErrLost), errors.Is(err, ErrSessionEnded):
+		return fmt.Errorf("unlock %q: %w. %s", l.name, err, mayHaveCommitted)
 	}
 	return fmt.Errorf("unlock %q: %w", l.name, err)
 }
@@ -96,6 +104,8 @@ func (l *Lock) startRelease(t *raftlockv1.Trace) (r *request, deadline time.Dura
 	switch {
 	case l.unlockedEarly:
 		return nil, 0, nil
+	case l.endedByClose() != nil:
+		return nil, 0, l.endedByClose()
 	case h.release != nil:
 		return h.release, h.deadline, nil
 	case h.state != lockHeld:

@@ -3,6 +3,7 @@ package raftlock
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,7 +31,7 @@ func TestUnlockAfterStartUnlockTellsOfALoss(t *testing.T) {
 		l := mustLock(t, s, "a")
 		f.host.jump(time.Minute)
 		l.StartUnlock()
-		if err := l.Unlock(t.Context()); !errors.Is(err, ErrLost) {
+		if err := l.Unlock(t.Context()); !errors.Is(err, ErrLost) || !strings.HasSuffix(err.Error(), "its writes may have been committed.") {
 			t.Errorf("unlock: %v", err)
 		}
 	})

@@ -16,6 +16,7 @@ func init() {
 		}
 		return &clientOrSession.(*Session).work
 	}
+	managed.KeeperOf = func(l managed.Lock) managed.Lock { return l.(*Lock).newKeeper() }
 }
 
 var errNoAnswer = errors.New("the agent has not answered")
@@ -24,16 +25,15 @@ var errNoAnswer = errors.New("the agent has not answered")
 // work has made progress: the lock is then lost only if the work hangs for d. If the lock had no maximum
 // time, it has one now. Extend does not wait, and needs no agent.
 //
-// Errors: ErrInvalid if d is not positive, and those of Token.
+// Errors: ErrInvalid if d is below a millisecond, and those of Token.
 func (l *Lock) Extend(d time.Duration) error {
 	s := l.session
-	if d <= 0 {
-		return l.named(invalid("Extend: the duration must be positive, got %v", d))
+	if err := checkMaximumTime("Extend: the duration", d); err != nil {
+		return l.named(err)
 	}
 	if s.forked() {
 		return ErrForked
 	}
-	s.cfg.warnOfUnit("the time of Extend", d)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.cfg.clock()

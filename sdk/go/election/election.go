@@ -174,8 +174,9 @@ func (e *Election) publish(ctx context.Context, value string) (leads bool, err e
 // this process does not lead, and does not stop a Campaign that is still waiting: end its
 // context instead. Errors are those of Lock.Unlock, without ErrLost.
 //
-// During Run, Resign ends the context of the work. The lock is released when the work has returned, or
-// after the grace (raftlock.WithGrace), even if ctx ends before. Run then campaigns again. If ctx comes
+// During Run, Resign ends the context of the work. The lock is released when the work has returned, even
+// if Resign has returned before. Run then campaigns again. After the grace (raftlock.WithGrace), the work's
+// handle is invalid, and Resign fails with raftlock.ErrCancelled and context.DeadlineExceeded. If ctx comes
 // from the work's own context, Resign does not wait. As with Lock.Unlock, a handle from LockAgain keeps
 // the lock until that handle is unlocked too.
 func (e *Election) Resign(ctx context.Context) error {
@@ -185,7 +186,7 @@ func (e *Election) Resign(ctx context.Context) error {
 	if l == nil {
 		return nil
 	}
-	if w != nil && l.Valid() {
+	if w != nil && (l.Valid() || w.KeepsLock()) {
 		w.Resign(fmt.Errorf("election %q: resigned: %w", e.name, raftlock.ErrReleased))
 		if w.Gave(ctx) {
 			return nil
@@ -194,6 +195,10 @@ func (e *Election) Resign(ctx context.Context) error {
 			return fmt.Errorf("election %q: resign: the work still runs: %w: %w", e.name, raftlock.ErrCancelled, err)
 		}
 		defer e.group().Lines.Flush() // the end of the grace is logged, and the program may exit next
+		if w.KeepsLock() {
+			return fmt.Errorf("election %q: resign: the work still runs after the grace of %v, and keeps the lock until it returns: %w: %w",
+				e.name, e.group().Grace, raftlock.ErrCancelled, context.DeadlineExceeded)
+		}
 	}
 	if err := l.Unlock(ctx); !errors.Is(err, raftlock.ErrLost) {
 		return err

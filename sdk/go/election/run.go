@@ -100,7 +100,7 @@ func (r *run) lead(ctx context.Context, term *raftlock.Lock) error {
 	if err != nil {
 		return fmt.Errorf("election %q: %w", r.name, err)
 	}
-	defer w.End()
+	defer w.End(ctx)
 	r.setTerm(term, w)
 
 	working, began := w.Context(), time.Now()

@@ -114,13 +114,15 @@ func (l *leader) holds() bool {
 type ending struct {
 	call      func(*leader, context.Context) error
 	inSession bool
-	cause     error
+	cause     error // what the work is told
+	// pastGrace is what the call returns after the grace, and handle what the work's handle then says.
+	pastGrace, handle error
 }
 
 var (
-	resign       = ending{(*leader).Resign, false, raftlock.ErrReleased}
-	closeClient  = ending{(*leader).close, false, raftlock.ErrClosed}
-	closeSession = ending{(*leader).close, true, raftlock.ErrSessionEnded}
+	resign       = ending{(*leader).Resign, false, raftlock.ErrReleased, context.DeadlineExceeded, raftlock.ErrReleased}
+	closeClient  = ending{(*leader).close, false, raftlock.ErrClosed, nil, raftlock.ErrLost}
+	closeSession = ending{(*leader).close, true, raftlock.ErrSessionEnded, nil, raftlock.ErrLost}
 
 	withContext = map[string]ending{"resign": resign, "session": closeSession}
 	endings     = map[string]ending{"resign": resign, "session": closeSession, "client": closeClient}
@@ -142,13 +144,15 @@ func (e ending) startTwice(t *testing.T, l *leader) <-chan error {
 	return done
 }
 
-func expectBothDone(t *testing.T, done <-chan error) {
+func expectBothDone(t *testing.T, done <-chan error, want error) {
 	t.Helper()
 	if synctest.Wait(); len(done) != 2 {
 		t.Fatalf("%d of 2 calls have returned", len(done))
 	}
-	if err := errors.Join(<-done, <-done); err != nil {
-		t.Error(err)
+	for range 2 {
+		if err := <-done; !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
 	}
 }
 
@@ -164,7 +168,7 @@ func TestLockOutlastsTheWork(t *testing.T) {
 			t.Fatalf("while the work runs: held %v, valid %v, %d calls have returned", l.holds(), first.lock.Valid(), len(done))
 		}
 		l.returns <- first.ctx.Err()
-		expectBothDone(t, done)
+		expectBothDone(t, done, nil)
 		if l.holds() {
 			t.Error("held after the work has returned")
 		}
@@ -182,18 +186,30 @@ func TestGraceBoundsTheWait(t *testing.T) {
 		first := l.run(t)
 		done := e.startTwice(t, l)
 		time.Sleep(grace)
-		expectBothDone(t, done)
-		if l.holds() || first.lock.Valid() {
-			t.Errorf("after the grace: held %v, valid %v", l.holds(), first.lock.Valid())
+		expectBothDone(t, done, e.pastGrace)
+		if _, err := first.lock.Token(); !errors.Is(err, e.handle) || first.lock.Context().Err() == nil || l.Leads() {
+			t.Errorf("after the grace, the handle says %v", err)
+		}
+		if l.session != nil {
+			<-l.session.Done()
 		}
 		began := time.Now()
-		if err := e.call(l, t.Context()); err != nil || time.Since(began) > 0 {
+		if err := e.call(l, t.Context()); !errors.Is(err, e.pastGrace) || time.Since(began) > 0 {
 			t.Errorf("a later call took %v: %v", time.Since(began), err)
 		}
 		time.Sleep(time.Minute)
-		if l.agent.candidates() > 0 {
-			t.Error("it campaigns while its work still runs")
+		if !l.holds() || l.agent.candidates() != 1 {
+			t.Errorf("while the work runs: held %v, with %d candidates", l.holds(), l.agent.candidates())
 		}
+		if l.returns <- nil; l.holds() {
+			t.Error("held after the work has returned")
+		}
+		if e.cause == resign.cause {
+			<-l.terms
+		} else if err := <-l.ended; !errors.Is(err, e.cause) {
+			t.Errorf("Run: %v", err)
+		}
+		l.log.expect(t, "lost", 0)
 		l.log.expect(t, "did not return within the grace", 1)
 		l.log.expect(t, "has not returned", 1)
 	})
@@ -203,14 +219,14 @@ func TestBlockedLoggerDoesNotLengthenTheGrace(t *testing.T) {
 	forEach(t, endings, func(t *testing.T, l *leader, e ending) {
 		l.log.open = make(chan struct{})
 		defer close(l.log.open)
-		l.run(t)
+		first := l.run(t)
 		done := e.startTwice(t, l)
 		time.Sleep(grace)
-		if l.holds() {
-			t.Fatal("the lock is held after the grace")
+		if synctest.Wait(); first.lock.Valid() {
+			t.Fatal("the handle is valid after the grace")
 		}
 		time.Sleep(time.Second)
-		expectBothDone(t, done)
+		expectBothDone(t, done, e.pastGrace)
 	})
 }
 
@@ -229,11 +245,14 @@ func TestGraceOutlastsItsCaller(t *testing.T) {
 				if err := e.call(l, ctx); !errors.Is(err, want) || time.Since(began) != takes || first.ctx.Err() == nil {
 					t.Errorf("%v after %v; the work is told %v", err, time.Since(began), first.ctx.Err())
 				}
-				if time.Sleep(grace - takes - time.Millisecond); !l.holds() {
-					t.Error("released while the work runs")
+				if time.Sleep(grace - takes - time.Millisecond); !first.lock.Valid() {
+					t.Error("the handle is invalid during the grace")
 				}
-				if time.Sleep(time.Millisecond); l.holds() {
-					t.Error("held after the grace")
+				if time.Sleep(time.Millisecond); !l.holds() || first.lock.Valid() {
+					t.Errorf("after the grace: held %v, valid %v", l.holds(), first.lock.Valid())
+				}
+				if l.returns <- nil; l.holds() {
+					t.Error("held after the work has returned")
 				}
 			})
 		})
@@ -333,7 +352,7 @@ func TestResignEndsTheLeadingOneOfTwoRuns(t *testing.T) {
 			t.Errorf("told %v, held %v", first.ctx.Err(), l.holds())
 		}
 		l.returns <- nil
-		expectBothDone(t, done)
+		expectBothDone(t, done, nil)
 		if second := <-next; second.ctx.Err() != nil || l.Term() != second.lock {
 			t.Errorf("the second term: %v", context.Cause(second.ctx))
 		}

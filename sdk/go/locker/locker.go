@@ -132,9 +132,9 @@ func (l *Locker) Unlock() {
 	}
 	defer l.here.Unlock()
 	if h.unwatch() {
-		// The lock may have expired before the callback could run. Token checks the clock.
-		if _, err := h.lock.Token(); err != nil {
-			l.lost(err)
+		// The lock may have expired before the callback could run. Valid checks the clock.
+		if !h.lock.Valid() {
+			l.lost(h.lock.Unlock(context.Background()))
 		}
 	}
 	// After an error the lock is already lost, or expires with its lease.

@@ -2,8 +2,8 @@
 // Its rules:
 //
 //  1. Work is told to stop as soon as there is a reason (Work.watch).
-//  2. A resignation or a close leaves the lock held until the work has returned or the grace has ended
-//     (Work.Resign, Group.Wait).
+//  2. A resignation or a close leaves the lock held until the work has returned. The grace limits
+//     only how long their callers wait, and how long the work's handle is valid (Work.endGrace).
 //  3. No work begins once its client or session is closing (Group.Begin).
 //
 // Each Work has one goroutine, from Begin to End, and each WatchWait has one until it is stopped.
@@ -29,6 +29,10 @@ const (
 // GroupOf returns the group of a *raftlock.Client or a *raftlock.Session. Package raftlock sets it,
 // which keeps groups out of its API.
 var GroupOf func(clientOrSession any) *Group
+
+// KeeperOf returns another handle, which holds the lock of l after l is unlocked or its session is closed.
+// It returns nil if l is not held. Package raftlock sets it too.
+var KeeperOf func(l Lock) Lock
 
 // Group is the work that runs in one session, or in all of a client's own sessions.
 type Group struct {
@@ -64,8 +68,8 @@ func (g *Group) Closed() error {
 	return g.closed
 }
 
-// Wait follows Close. It returns nil when no work needs its lock any more, and ctx's error if ctx ends
-// during the wait.
+// Wait follows Close. It returns nil when the lock or the grace of each work has ended, and ctx's error
+// if ctx ends during the wait.
 func (g *Group) Wait(ctx context.Context) error {
 	ctx = unlessEnded(ctx)
 	for _, w := range g.all() {
@@ -74,6 +78,19 @@ func (g *Group) Wait(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// KeepsLocks reports whether any work has outlasted its grace, and still has its lock.
+func (g *Group) KeepsLocks() bool { return slices.ContainsFunc(g.all(), (*Work).KeepsLock) }
+
+// WaitForKeptLocks follows Wait. It returns when the locks of all work are lost, or released in the cluster.
+func (g *Group) WaitForKeptLocks() {
+	for _, w := range g.all() {
+		if keeper := w.keeper(); keeper != nil {
+			<-keeper.Context().Done()
+			_ = keeper.Unlock(context.Background()) // only waits. After an error, the session's end frees the lock
+		}
+	}
 }
 
 // Gave reports whether ctx comes from the context of work that runs in this group.

@@ -18,6 +18,7 @@ type Lock interface {
 	Lost() <-chan struct{}
 	Revoked() <-chan struct{}
 	StartUnlock()
+	Unlock(context.Context) error
 }
 
 // Work is one call of the application's function.
@@ -28,7 +29,8 @@ type Work struct {
 	tell  context.CancelCauseFunc
 
 	resigned   atomic.Bool
-	startGrace func() // closes inGrace; safe to repeat
+	kept       atomic.Value // see keeper
+	startGrace func()       // closes inGrace; safe to repeat
 	inGrace    chan struct{}
 	graceEnded chan struct{}
 	returned   chan struct{}
@@ -61,7 +63,7 @@ func (w *Work) Context() context.Context { return w.ctx }
 // Gave reports whether ctx comes from the context of this work. Such a caller must not wait for the work.
 func (w *Work) Gave(ctx context.Context) bool { return ctx.Value(w) != nil }
 
-// Resign tells the work to stop, and has the lock released at the end of the grace. It does not wait.
+// Resign tells the work to stop, and has its handle unlocked at the end of the grace. It does not wait.
 func (w *Work) Resign(reason error) {
 	w.resigned.Store(true)
 	w.tell(reason)
@@ -93,11 +95,27 @@ func (w *Work) wait(ctx context.Context) error {
 	return nil
 }
 
-// End says that the work has returned, and starts to release its lock.
-func (w *Work) End() {
+// keeper returns the handle that holds the lock after the grace. It is nil unless the work has outlasted that.
+func (w *Work) keeper() Lock {
+	keeper, _ := w.kept.Load().(Lock)
+	return keeper
+}
+
+// KeepsLock reports whether the work has outlasted its grace, and still has its lock.
+func (w *Work) KeepsLock() bool {
+	keeper := w.keeper()
+	return keeper != nil && keeper.Context().Err() == nil
+}
+
+// End says that the work has returned, and starts to release its lock. If the work has outlasted its grace,
+// End also waits for that release as Unlock does, because the work's own handle no longer can.
+func (w *Work) End(ctx context.Context) {
 	close(w.returned)
 	w.watching.Wait()
 	w.lock.StartUnlock()
+	if keeper := w.keeper(); keeper != nil {
+		_ = keeper.Unlock(ctx) // after an error the lock is already lost, or the session goes on releasing it
+	}
 	w.group.mu.Lock()
 	defer w.group.mu.Unlock()
 	delete(w.group.running, w)
@@ -107,6 +125,8 @@ func (w *Work) End() {
 func (w *Work) watch(ctx context.Context, revokedCause error) {
 	stopped, revoked, lost, told, inGrace := ctx.Done(), w.lock.Revoked(), w.lock.Lost(), w.ctx.Done(), w.inGrace
 	var overdue, grace <-chan time.Time
+	var keptAndRevoked <-chan struct{}
+	holder := w.lock
 	for {
 		select {
 		case <-stopped:
@@ -119,7 +139,7 @@ func (w *Work) watch(ctx context.Context, revokedCause error) {
 		case <-lost:
 			lost = nil
 			if w.group.LogsLoss {
-				w.warn("lock lost", "error", context.Cause(w.lock.Context()))
+				w.warn("lock lost", "error", context.Cause(holder.Context()))
 			}
 		case <-told:
 			told, overdue = nil, time.After(overdueAfter)
@@ -128,7 +148,12 @@ func (w *Work) watch(ctx context.Context, revokedCause error) {
 		case <-inGrace:
 			inGrace, grace = nil, time.After(w.group.Grace)
 		case <-grace:
-			w.endGrace()
+			if keeper := w.endGrace(); keeper != nil {
+				holder, lost, keptAndRevoked = keeper, keeper.Context().Done(), keeper.Revoked()
+			}
+		case <-keptAndRevoked:
+			lost, keptAndRevoked = nil, nil
+			holder.StartUnlock()
 		case <-w.returned:
 			if !isClosed(revoked) && !isClosed(lost) { // work can return before its reason is logged
 				return
@@ -137,16 +162,18 @@ func (w *Work) watch(ctx context.Context, revokedCause error) {
 	}
 }
 
-// endGrace gives up the lock of work that still runs. After a close, the end of the session does that,
-// so that the work sees a loss.
-func (w *Work) endGrace() {
-	if w.lock.Context().Err() == nil {
-		w.warn("the work did not return within the grace, and goes on without its lock", "grace", w.group.Grace)
+// endGrace moves the lock of work that still runs to a keeper, which it returns, and ends the work's handle.
+// After a close, the session ends the handle, so that the work sees a loss.
+func (w *Work) endGrace() (keeper Lock) {
+	if keeper = KeeperOf(w.lock); keeper != nil {
+		w.kept.Store(keeper)
+		w.warn("the work did not return within the grace, and keeps its lock until it returns", "grace", w.group.Grace)
 	}
 	if w.resigned.Load() {
 		w.lock.StartUnlock()
 	}
 	close(w.graceEnded)
+	return keeper
 }
 
 func (w *Work) warn(message string, details ...any) {

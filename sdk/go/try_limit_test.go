@@ -1,0 +1,79 @@
+package raftlock
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestTryWithAMinimumTimeGivesUp(t *testing.T) {
+	const cancelled = time.Hour
+	for name, c := range map[string]struct{ atLeast, deadline, want time.Duration }{
+		"half":               {time.Minute, 0, 30 * time.Second},
+		"not before 5 s":     {2 * time.Second, 0, 5 * time.Second},
+		"a later deadline":   {time.Minute, 2 * time.Minute, 2 * time.Minute},
+		"a shorter deadline": {time.Minute, time.Second, time.Second},
+		"no minimum time":    {0, 0, cancelled},
+	} {
+		check := func(t *testing.T, try func(context.Context, string, ...LockOption) (*Lock, error)) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			defer time.AfterFunc(cancelled, cancel).Stop()
+			if c.deadline > 0 {
+				var stop context.CancelFunc
+				ctx, stop = context.WithTimeout(ctx, c.deadline)
+				defer stop()
+			}
+			began := time.Now()
+			_, err := try(ctx, "a", WithHoldAtLeast(c.atLeast))
+			if time.Since(began) != c.want || !errors.Is(err, ErrCancelled) || errors.Is(err, context.DeadlineExceeded) != (c.want != cancelled) {
+				t.Fatalf("after %v, want %v: %v", time.Since(began), c.want, err)
+			}
+			if strings.Contains(err.Error(), "gives up after "+c.want.String()) != (c.deadline == 0 && c.atLeast > 0) {
+				t.Errorf("the error is %q", err)
+			}
+		}
+		t.Run(name+"/no agent", func(t *testing.T) {
+			withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
+				a.current.Load().away = true
+				check(t, c.TryLock)
+			})
+		})
+		t.Run(name+"/no answer", func(t *testing.T) {
+			bubble(t, func(t *testing.T, f *fake, s *Session) {
+				f.with(func() { f.deaf = true })
+				check(t, s.TryLock)
+			})
+		})
+	}
+}
+
+func TestLimitOfATryEndsNeitherItsLockNorAWait(t *testing.T) {
+	bubble(t, func(t *testing.T, f *fake, s *Session) {
+		tried := granted(t)(s.TryLock(t.Context(), "a", WithHoldAtLeast(time.Second)))
+		f.strangerTakes("b")
+		time.AfterFunc(time.Minute, func() { f.strangerLeaves("b") })
+		granted(t)(s.Lock(t.Context(), "b", WithHoldAtLeast(time.Second)))
+		if err := tried.Context().Err(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestPlainTryWithAMinimumTimeGivesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := NewClient(WithSocket("/nonexistent/raftlock.sock"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = c.Close() }()
+		began := time.Now()
+		_, err = c.Acquire(t.Context(), PlainAcquire{Lock: "a", HoldAtLeast: 12 * time.Second})
+		if !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != 6*time.Second {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+	})
+}
