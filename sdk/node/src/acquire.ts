@@ -22,7 +22,7 @@ export async function acquire(session: Session, name: string, options: LockOptio
     ...same
   } = options;
   if (signal?.aborted) throw signal.reason;
-  session.warnings.checkUnit('holdAtLeastMs', holdAtLeastMs);
+  session.warnings.checkMinimum(holdAtLeastMs);
   const given = givenTrace(session, traceparent, tracestate);
   const span = new Span('acquire', { lock: name, try: once }, given);
   const fields = { try: once, hold_at_least_ms: holdAtLeastMs, ...same, ...span.context };

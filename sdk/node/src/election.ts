@@ -2,10 +2,11 @@
 import { inspect } from 'node:util';
 import { monotonic } from './clock.js';
 import { RaftLockError } from './error.js';
+import { finish } from './lazy.js';
 import type { Lock } from './lock.js';
 import { pause, type Signal } from './wait.js';
 import type { Warnings } from './warnings.js';
-import { isAbort, type Works } from './work.js';
+import { isAbort, throwFailure, type Works } from './work.js';
 
 /** Campaigns start at least this far apart, so that a failing one does not spin. */
 const CAMPAIGN_MS = 1000;
@@ -70,7 +71,8 @@ async function runTerm({ work, stop, closing, works, warnings }: Election, lock:
   const term = async () => {
     const began = monotonic();
     try {
-      if (!lock.signal.aborted) warnings.checkResult(lock.name, await work(lock));
+      if (lock.signal.aborted) return;
+      throwFailure((await finish(lock.name, await work(lock), warnings)).failures, lock.signal);
       wasShort = monotonic() - began < SHORT_TERM_MS && !lock.signal.aborted;
     } catch (error) {
       const wasOver = !lock.valid() || lock.revoked.aborted || closing.aborted;

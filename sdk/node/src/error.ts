@@ -59,6 +59,11 @@ export function rethrow(error: RaftLockError): never {
   throw error;
 }
 
+/** Returns the error for a loss that is reported after the work, which a retry could repeat. */
+export function lostAfterWork({ message }: Error): RaftLockError {
+  return new RaftLockError('LOST', `${message}. The work ran to its end, so its writes may have been committed.`);
+}
+
 /** Returns the message for a connection that has failed with the error code `code`. */
 export function unreachable(path: string, code: string | undefined): string {
   const why = `cannot reach the agent at ${path}: ${code}`;

@@ -30,17 +30,18 @@ export class Client implements AsyncDisposable {
     checkNoMore('new Client(options)', rest);
     const { socket, ttlMs, graceMs } = clientOptions(options);
     this.#session = new Session(socket, ttlMs);
-    this.#works = new Works(this.#session.warnings);
+    this.#works = new Works(this.#session);
     this.#graceMs = graceMs;
-    this.#session.warnings.checkUnit('graceMs', graceMs);
   }
 
   /**
    * Waits for the lock, runs the work, unlocks, and resolves to the work's result. It rejects with the
    * work's own error if there is one, and else with LOST if the lock was lost before the work had ended.
    * Work that has used lock.signal also gets LOST after a revocation or close(), which abort that signal.
-   * It waits for a promise, but not for an array of promises, an Observable, a generator or a stream: finish those
-   * inside the work.
+   * After LOST, the work's writes may have been committed.
+   *
+   * If the work returns an array, the lock is kept until the promises in it have settled. A generator or a cold
+   * Observable would run after the unlock, so such a result is a TypeError.
    */
   withLock<T>(name: string, options: LockOptions, work: Work<T>): Promise<Awaited<T>>;
   withLock<T>(name: string, work: Work<T>): Promise<Awaited<T>>;
@@ -112,9 +113,11 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Ends all waits, aborts the signals of running work, and waits for that until the grace ends. Then it releases all
-   * locks; if the agent cannot be reached in 5 s, they end with the TTL or the process. If the work itself calls it,
-   * it resolves at once, and all this continues in the background.
+   * Ends all waits, aborts the signals of running work, and waits for that until the grace ends. Then all handles are
+   * invalid, and it releases all locks; if the agent cannot be reached in 5 s, they end with the TTL or the process.
+   *
+   * If work still runs after the grace, it resolves, but the locks stay taken until that work returns or loses its
+   * lock, or the process exits. If the work itself calls it, it resolves at once, and continues in the background.
    */
   close(): Promise<void>;
   close(...rest: unknown[]): Promise<void> {
@@ -127,7 +130,7 @@ export class Client implements AsyncDisposable {
   async #close(): Promise<void> {
     this.#session.beginClose();
     if (!this.#works.isIdle) await this.#works.close(this.#graceMs);
-    await this.#session.close();
+    await this.#session.close(this.#works.holds);
     this.#session.warnings.flush();
   }
 

@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import { type RaftLockError, rethrow } from './error.js';
+import { lostAfterWork, type RaftLockError, rethrow } from './error.js';
 import { checkMaximum, checkNoMore } from './options.js';
 import type { Request } from './request.js';
 import type { Session } from './session.js';
@@ -49,7 +49,7 @@ export class Lock implements AsyncDisposable {
 
   /** Reports whether the lock is held now. It reads the clock, so it is right after a blocked event loop too. */
   valid(): boolean {
-    return this.#session.remainingMs(this.#hold) > 0;
+    return this.#session.remainingMs(this.#hold) > 0 && !this.#hold.error;
   }
 
   /** The fencing token. Reading it throws if the lock was lost or unlocked. */
@@ -86,7 +86,8 @@ export class Lock implements AsyncDisposable {
 
   /**
    * Releases the lock, and waits up to 5 s for the cluster to confirm it; after that the release
-   * continues in the background. Rejects with LOST if the lock was lost before. It can be repeated.
+   * continues in the background. Rejects with LOST if the lock was lost before; writes under it may have
+   * been committed. It can be repeated.
    * In a finally block, LOST would hide the work's own error: prefer withLock or `await using`.
    */
   unlock(): Promise<void>;
@@ -109,8 +110,9 @@ export class Lock implements AsyncDisposable {
     if (late) session.warnings.emit('release', late.message);
   }
 
+  /** Is like unlock. It cannot tell whether the block has thrown, so its LOST assumes that the block ran to its end. */
   [Symbol.asyncDispose](): Promise<void> {
-    return this.unlock();
+    return this.unlock().catch((error) => rethrow(lostAfterWork(error)));
   }
 
   toString(): string {

@@ -8,7 +8,7 @@ export interface ClientOptions {
   socket?: string;
   /** How long locks outlive a process that is paused or cut off. Default: 10,000. */
   ttlMs?: number;
-  /** How long close() waits for work whose signal it has aborted. Default: 5,000. */
+  /** How long close() waits for work whose signal it has aborted. Work that takes longer keeps its lock. Default: 5,000. */
   graceMs?: number;
 }
 

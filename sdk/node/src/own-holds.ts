@@ -24,7 +24,7 @@ export class OwnHolds {
   inTheWay(permits = 1): Request | undefined {
     const same = holds.get(this.#key);
     const [oldest] = same && same.size >= permits ? same : [];
-    return oldest?.error ? undefined : oldest;
+    return oldest?.isOver ? undefined : oldest;
   }
 
   /** Is true once for each lock, because tasks that take turns slowly are no mistake. */

@@ -23,7 +23,7 @@ export class Request {
   unlockTrace?: TraceContext;
   /** What the unlock of a lost hold tells the agent. */
   loss?: { lost: true; cause?: 'maximum_time' };
-  /** Why the wait or the hold is over. It is set once. */
+  /** Why the wait or the handle is over. It is set once. */
   error?: RaftLockError;
   markDecided = () => {};
   /** Resolves when the lock is granted or the request is over. */
@@ -37,6 +37,7 @@ export class Request {
   readonly gone = new Promise<void>((resolve) => {
     this.markGone = resolve;
   });
+  #endKeeping?: () => void;
   readonly #site = new CallSite(Request);
 
   constructor(
@@ -44,6 +45,23 @@ export class Request {
     readonly fields: object,
     public holdAtMostMs = Infinity,
   ) {}
+
+  /** The handle has ended, but the client still renews the lock. */
+  get isKept(): boolean {
+    return this.#endKeeping !== undefined;
+  }
+
+  get isOver(): boolean {
+    return this.error !== undefined && !this.isKept;
+  }
+
+  /** Ends only the handle of a hold. Resolves at the next call of end. */
+  keep(reason: string, what: string): Promise<void> {
+    this.end(reason, what);
+    return new Promise((resolve) => {
+      this.#endKeeping = resolve;
+    });
+  }
 
   describe(what: string): string {
     const token = this.token ? ` with token ${this.token}` : '';
@@ -56,6 +74,8 @@ export class Request {
   }
 
   end(reason: string, what: string): void {
+    this.#endKeeping?.();
+    this.#endKeeping = undefined;
     if (this.error) return;
     if (reason === 'RELEASED') this.#site.forget(); // to format a stack takes longer than all else in an unlock
     this.error = this.#failure(reason, what);

@@ -2,14 +2,17 @@ import timers from 'node:timers';
 
 /** How long to wait for an answer that needs no queue. An election takes less. */
 export const PATIENCE_MS = 5000;
+/** Work that takes this long to stop or to settle gets a warning. */
+export const OVERDUE_MS = 10_000;
 
 // The agent runs on real time, so the fake timers of an application's tests must not replace these.
 export const { setTimeout, clearTimeout, setInterval, setImmediate } = timers;
 
-/** Reports whether the promise resolved in time. It keeps the process alive meanwhile. */
-export function within(ms: number, promise: Promise<unknown>): Promise<boolean> {
+/** Reports whether the promise resolved in time. By default it keeps the process alive meanwhile. */
+export function within(ms: number, promise: Promise<unknown>, keepsAlive = true): Promise<boolean> {
   return new Promise((resolve) => {
     const timer = setTimeout(resolve, ms, false);
+    if (!keepsAlive) timer.unref();
     void promise.then(() => {
       clearTimeout(timer);
       resolve(true);

@@ -1,4 +1,3 @@
-import { describeLazy } from './lazy.js';
 import { PATIENCE_MS, setTimeout } from './wait.js';
 
 type Kind =
@@ -10,13 +9,14 @@ type Kind =
   | 'lost'
   | 'overdue'
   | 'own hold'
+  | 'pending'
   | 'release'
   | 'revoked'
   | 'short'
   | 'trace'
   | 'waiting';
 
-/** A shorter minimum time or grace was meant as seconds. */
+/** A shorter minimum time was meant as seconds. */
 const PLAUSIBLE_MS = 100;
 
 type HeldBack = { count: number; last: string };
@@ -26,8 +26,7 @@ const summary = ({ count, last }: HeldBack): string => (count > 1 ? `${last} (an
 /** One client's warnings. One cause can hit thousands of calls, so it prints one of a kind in 5 s, and counts the others. */
 export class Warnings {
   readonly #heldBack = new Map<Kind, HeldBack>();
-  readonly #wrongUnits = new Set<string>();
-  #warnedOfLazy = false;
+  #warnedOfUnit = false;
 
   emit(kind: Kind, message: string): void {
     const others = this.#heldBack.get(kind);
@@ -53,21 +52,12 @@ export class Warnings {
     }
   }
 
-  /** Warns once for each option of a time that is too short to have been meant. */
-  checkUnit(option: string, ms: number | undefined): void {
-    if (!(ms && ms > 0 && ms < PLAUSIBLE_MS) || this.#wrongUnits.has(option)) return;
-    this.#wrongUnits.add(option);
+  /** Warns once of a minimum time that is too short to have been meant. */
+  checkMinimum(ms: number | undefined): void {
+    if (!(ms && ms > 0 && ms < PLAUSIBLE_MS) || this.#warnedOfUnit) return;
+    this.#warnedOfUnit = true;
     const advice = `Its unit is milliseconds: for ${ms} s, write ${Math.round(ms * 1000)}`;
-    process.emitWarning(`${option} is only ${ms} ms. ${advice}`, 'RaftLockWarning');
-  }
-
-  /** Warns of a result that runs only after the unlock. It may as well be harmless, so this warns only once. */
-  checkResult(lock: string, result: unknown): void {
-    const lazy = !this.#warnedOfLazy && describeLazy(result);
-    if (!lazy) return;
-    this.#warnedOfLazy = true;
-    const risk = 'if it does the work, that runs without the lock';
-    process.emitWarning(`lock "${lock}": the work has returned ${lazy.what}; ${risk}. ${lazy.cure}`, 'RaftLockWarning');
+    process.emitWarning(`holdAtLeastMs is only ${ms} ms. ${advice}`, 'RaftLockWarning');
   }
 
   /** For calls that release: to refuse one because of its arguments would keep a lock taken. */

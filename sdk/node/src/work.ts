@@ -1,19 +1,26 @@
 // Runs the application's work under a lock, as docs/work.md describes it.
 import { callAs, callers, forgetCaller } from './callers.js';
-import { RaftLockError } from './error.js';
+import { lostAfterWork, RaftLockError, rethrow } from './error.js';
+import { finish, type Outcome } from './lazy.js';
 import { Lock } from './lock.js';
 import type { Request } from './request.js';
-import { CLOSED } from './session.js';
-import { clearTimeout, onAbort, PATIENCE_MS, type Signal, setInterval, setTimeout, within } from './wait.js';
-import type { Warnings } from './warnings.js';
-
-const OVERDUE_MS = 10_000;
+import { CLOSED, type Session } from './session.js';
+import {
+  clearTimeout,
+  OVERDUE_MS,
+  onAbort,
+  PATIENCE_MS,
+  type Signal,
+  setInterval,
+  setTimeout,
+  within,
+} from './wait.js';
 
 /** One call of the work. */
 class Run {
   readonly id = Symbol();
   returned = false;
-  /** Keeps the process alive until the work returns or is overdue, or the client is closed. */
+  /** Keeps the process alive until the work returns or is overdue, or the grace of close() ends. */
   timer = setInterval(() => {}, PATIENCE_MS);
   markFinished = () => {};
   /** Resolves when the work has returned, and its lock is released. */
@@ -34,7 +41,7 @@ export class Works {
   readonly #running = new Set<Run>();
   #closing = false;
 
-  constructor(private readonly warnings: Warnings) {}
+  constructor(private readonly session: Session) {}
 
   get isIdle(): boolean {
     return this.#running.size === 0;
@@ -45,23 +52,35 @@ export class Works {
     return [...this.#running].some((run) => ids.includes(run.id));
   }
 
+  /** The holds whose work has not returned. */
+  get holds(): Request[] {
+    return [...this.#running].filter((run) => !run.returned).map((run) => run.hold);
+  }
+
   /** Runs the work of withLock, and then unlocks. The work's own error wins over that of a loss. */
-  once<T>(lock: Lock, work: (lock: Lock) => T): Promise<Awaited<T>> {
+  async once<T>(lock: Lock, work: (lock: Lock) => T): Promise<Awaited<T>> {
     const hold = Lock.holdOf(lock);
     const { signal } = hold.over;
-    return this.run(lock, [], async (): Promise<Awaited<T>> => {
+    let outcome: Outcome<Awaited<T>> | undefined;
+    const call = async () => {
       if (!lock.valid()) throw hold.error; // other code may have run since the grant
       signal.throwIfAborted();
       try {
-        const result = await work(lock);
-        this.warnings.checkResult(lock.name, result);
-        // Work that has used its signal may have stopped halfway.
-        if (hold.watched && signal.reason?.reason === 'LOST') throw signal.reason;
-        return result;
+        outcome = await finish(lock.name, await work(lock), this.session.warnings);
       } catch (error) {
         throw isAbort(error, lock.signal) ? signal.reason : error;
       }
-    });
+      // Work that has used its signal may have stopped halfway.
+      if (hold.watched && signal.reason?.reason === 'LOST') throw signal.reason;
+      return outcome;
+    };
+    try {
+      return (await this.run(lock, [], call)).take();
+    } catch (error) {
+      if (!outcome) throw error;
+      throwFailure(outcome.failures, signal);
+      rethrow(lostAfterWork(error as Error));
+    }
   }
 
   /** Runs the work, and then unlocks. Each of the stops also aborts the lock's signal. */
@@ -91,9 +110,11 @@ export class Works {
     await within(graceMs, Promise.all(runs.map((run) => run.finished)));
     for (const { id, hold, timer, returned } of runs) {
       forgetCaller(id);
-      clearTimeout(timer);
-      const late = `the work did not return within the grace of ${graceMs} ms, and goes on without the lock`;
-      if (!returned) this.warnings.emit('grace', hold.describe(late));
+      timer.unref();
+      if (returned) continue;
+      const fate = this.session.remainingMs(hold) > 0 ? 'keeps the lock until it does' : 'goes on without the lock';
+      const late = `the work did not return within the grace of ${graceMs} ms, and ${fate}`;
+      this.session.warnings.emit('grace', hold.describe(late));
     }
   }
 
@@ -104,23 +125,30 @@ export class Works {
       onAbort(stops, (reason) => hold.over.abort(reason)),
       onAbort([hold.revoked.signal], (reason) => {
         const { message } = reason as Error;
-        this.warnings.emit('revoked', message);
+        this.session.warnings.emit('revoked', message);
         run.tell(message);
       }),
       onAbort([hold.over.signal], () => {
         clearTimeout(run.timer);
-        run.timer = setTimeout(() => this.warnings.emit('overdue', hold.describe(overdue)), OVERDUE_MS);
+        run.timer = setTimeout(() => this.session.warnings.emit('overdue', hold.describe(overdue)), OVERDUE_MS);
       }),
     ];
     try {
       return await callAs(run.id, work);
     } finally {
       run.returned = true;
+      if (hold.isKept) this.session.release(hold, 'RELEASED', CLOSED); // its handle can no longer unlock it
       forgetCaller(run.id);
       clearTimeout(run.timer);
       for (const forget of listeners) forget();
     }
   }
+}
+
+/** Throws one of the failures, if there are any. One that only follows from the signal's abort comes last. */
+export function throwFailure(failures: unknown[], signal: AbortSignal): void {
+  for (const failure of failures) if (!isAbort(failure, signal)) throw failure;
+  if (failures.length > 0) throw signal.reason;
 }
 
 // fetch rejects with the signal's reason. Node.js's other functions wrap it in an AbortError.

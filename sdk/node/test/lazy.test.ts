@@ -1,11 +1,19 @@
 // Work that returns before it has run.
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { Readable } from 'node:stream';
 import { test } from 'node:test';
-import { Client } from 'raftlock';
-import { PATIENT, warningsOf } from './support.js';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Client, type Lock } from 'raftlock';
+import { aborted, HOUR, PATIENT, warningsOf } from './support.js';
 
+const declined = new Error('card declined');
+const isDeclined = (error: unknown) => error === declined;
 const untouched = () => assert.fail('the client has touched the result');
-const observable = () => ({ subscribe: untouched, '@@observable': untouched });
+// These have the shapes of RxJS 7 and Redux 5.
+const store = { subscribe: untouched, '@@observable': untouched };
+const observable = { ...store, forEach: untouched };
+const subject = { ...observable, next: untouched };
 
 function* numbers() {
   yield 1;
@@ -15,43 +23,98 @@ async function* asyncNumbers() {
   yield 1;
 }
 
-test('each client warns once of a lazy result, and returns it', async (t) => {
-  const warnings = warningsOf(t);
+test('a result that has yet to run is refused, and its lock released', async () => {
+  await using client = new Client();
   const [generator, asyncGenerator] = [numbers(), asyncNumbers()];
-  const compiledAsyncGenerator = { next: untouched, [Symbol.asyncIterator]: untouched };
-  for (const result of [generator, asyncGenerator, compiledAsyncGenerator, observable()]) {
-    await using client = new Client();
-    assert.equal(await client.withLock('lazy', async () => result), result);
-    assert.equal(await client.tryWithLock('other', PATIENT, () => result), result);
-    await client.close();
-    const what = 'subscribe' in result ? 'an Observable' : 'a generator';
-    assert.equal(warnings.length, 1, `${warnings}`);
-    assert.match(`${warnings.pop()}`, new RegExp(`^lock "lazy": the work has returned ${what}; if it does the work`));
+  const refused: [string, unknown][] = [
+    ['a generator', generator],
+    ['a generator', asyncGenerator],
+    ['a generator', { next: untouched, throw: untouched, return: untouched }],
+    ['an async iterator', { next: untouched, [Symbol.asyncIterator]: untouched }],
+    ['a lazy iterator', { next: untouched, [Symbol.toStringTag]: 'Iterator Helper' }],
+    ['an Observable', observable],
+    ['an Observable', { ...subject, source: subject, operator: untouched }],
+    ['an Observable', [1, [observable]]],
+  ];
+  for (const [what, result] of refused) {
+    const error = { name: 'TypeError', message: new RegExp(`^lock "lazy": the work has returned ${what}, which`) };
+    await assert.rejects(
+      client.withLock('lazy', async () => result),
+      error,
+    );
+    await assert.rejects(
+      client.tryWithLock('lazy', PATIENT, () => result),
+      error,
+    );
+    assert.equal((await client.withLock('lazy', () => ({ result }))).result, result);
   }
   assert.deepEqual([generator.next().value, (await asyncGenerator.next()).value], [1, 1]);
 });
 
-test('an array of promises gets the warning too', async (t) => {
-  const warnings = warningsOf(t);
-  await using client = new Client();
-  const promises = await client.withLock('lazy', () => [1, 2].map(async (n) => n));
-  assert.match(`${warnings}`, /an array of promises; if it does the work/);
-  assert.deepEqual(await Promise.all(promises), [1, 2]);
-});
-
-test('lead warns of an Observable, also of one that a polyfill has marked', async (t) => {
-  const warnings = warningsOf(t);
+test('lead ends with an Observable, also with one that a polyfill has marked', async (t) => {
+  warningsOf(t);
   const mark = Symbol('observable');
   Object.assign(Symbol, { observable: mark });
   t.after(() => Reflect.deleteProperty(Symbol, 'observable'));
   await using client = new Client();
-  const stop = new AbortController();
-  const work = () => {
-    stop.abort();
-    return { subscribe: untouched, [mark]: untouched };
-  };
-  await assert.rejects(client.lead('lazy', { signal: stop.signal }, work), { name: 'AbortError' });
-  assert.match(`${warnings}`, /an Observable; if it does the work/);
+  const work = () => ({ subscribe: untouched, forEach: untouched, [mark]: untouched });
+  await assert.rejects(client.lead('lazy', work), /has returned an Observable/);
+});
+
+test('the lock is kept until all promises in an array have settled', async () => {
+  await using client = new Client();
+  const later = (lock: Lock) => sleep(20).then(() => lock.valid());
+  let given: unknown;
+  const result = await client.withLock('all', (lock) => (given = [1, later(lock), [later(lock)]] as const));
+  assert.equal(result, given);
+  assert.deepEqual([await result[1], await result[2][0]], [true, true]);
+
+  const mixed = await client.withLock('all', (lock) => Object.freeze([Promise.reject(declined), later(lock)]));
+  assert.deepEqual(await Promise.allSettled(mixed), [
+    { status: 'rejected', reason: declined },
+    { status: 'fulfilled', value: true },
+  ]);
+});
+
+test('a query builder in an array runs once, under the lock', async () => {
+  await using client = new Client();
+  const runs: boolean[] = [];
+  // biome-ignore lint/suspicious/noThenProperty: this is what a query builder has
+  const query = (lock: Lock) => ({ then: (resolve: (count: number) => void) => resolve(runs.push(lock.valid())) });
+  assert.deepEqual(await Promise.all(await client.withLock('query', (lock) => [query(lock)])), [1]);
+  assert.deepEqual(runs, [true]);
+});
+
+test('a rejection in an array is not hidden', async (t) => {
+  warningsOf(t);
+  await using client = new Client();
+  await assert.rejects(
+    client.lead('rejects', () => [Promise.reject(declined)]),
+    isDeclined,
+  );
+  const loses = (lock: Lock) => [
+    sleep(HOUR, 0, { signal: lock.signal }),
+    aborted(lock.signal).then(() => assert.fail(declined)),
+  ];
+  await assert.rejects(client.withLock('rejects', { holdAtMostMs: 500 }, loses), isDeclined);
+  await assert.rejects(
+    client.withLock('rejects', () => [Promise.reject(declined), observable]),
+    { cause: declined },
+  );
+
+  const program = `new (require('raftlock').Client)().withLock('rejects', () => [Promise.reject(new Error('ignored'))])`;
+  const { status, stderr } = spawnSync(process.execPath, ['-e', program], { encoding: 'utf8', timeout: 60_000 });
+  assert.equal(status, 1);
+  assert.match(stderr, /^Error: ignored/m);
+});
+
+test('a long wait for promises gets a warning', () => {
+  const program = `const timers = require('node:timers'), { setTimeout } = timers;
+    timers.setTimeout = (call, ms, ...rest) => setTimeout(call, ms === 10_000 ? 1 : ms, ...rest);
+    new (require('raftlock').Client)().withLock('slow', () => [require('node:events').once(process, 'warning')]);`;
+  const { status, stderr } = spawnSync(process.execPath, ['-e', program], { encoding: 'utf8', timeout: 60_000 });
+  assert.equal(status, 0, stderr);
+  assert.match(stderr, /lock "slow": the work has returned promises that are still pending after 10 s/);
 });
 
 test('other results pass in silence, and none of their code runs', async (t) => {
@@ -60,9 +123,13 @@ test('other results pass in silence, and none of their code runs', async (t) => 
   const trap = t.mock.fn(untouched);
   const strict = (has: () => boolean) => new Proxy({}, { get: (_, key) => (key === 'then' ? undefined : trap()), has });
   const getters = Object.defineProperties({}, { subscribe: { get: trap }, next: { get: trap } });
-  const arrays = [[], Object.defineProperty([], 0, { get: trap }), [strict(trap)]];
-  const others = [...arrays, strict(trap), Object.create(strict(untouched)), getters, Object.create(null)];
-  for (const result of [undefined, null, 1, 'text', [1], new Map().keys(), ...others]) {
+  const circle: unknown[] = [];
+  circle.push(circle);
+  const arrays = [[], [1], circle, new Array(2 ** 32 - 1), [strict(trap)]];
+  const hot = [store, subject, { ...observable, source: subject }];
+  const streams = [Readable.from([1]), Object.assign(Readable.from([1]), { next: trap })];
+  const others = [strict(trap), Object.create(strict(untouched)), getters, Object.create(null), new Map().keys()];
+  for (const result of [undefined, null, 1, 'text', ...arrays, ...hot, ...streams, ...others]) {
     assert.ok((await client.withLock('eager', () => result)) === result);
   }
   assert.equal(trap.mock.callCount(), 0);

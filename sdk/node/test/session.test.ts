@@ -138,16 +138,13 @@ test('after a suspend, the signal does not wait for the next ping', async (t) =>
   assert.match(await aborted(signal), /maximum time/);
 });
 
-test('seconds in place of milliseconds are accepted, with one warning for each option', async (t) => {
+test('seconds in place of milliseconds are accepted as a minimum time, with one warning', async (t) => {
   const warnings = warningsOf(t);
-  await using client = new Client({ ttlMs: HOUR, graceMs: 20 });
+  await using client = new Client({ ttlMs: HOUR });
   for (const holdAtLeastMs of [0, 100, 30, 31])
     await client.withLock(`unit ${holdAtLeastMs}`, { holdAtLeastMs }, () => {});
   assert.deepEqual(
     warnings.filter((text) => text.includes('Its unit')),
-    [
-      'graceMs is only 20 ms. Its unit is milliseconds: for 20 s, write 20000',
-      'holdAtLeastMs is only 30 ms. Its unit is milliseconds: for 30 s, write 30000',
-    ],
+    ['holdAtLeastMs is only 30 ms. Its unit is milliseconds: for 30 s, write 30000'],
   );
 });

@@ -40,11 +40,35 @@ test('after a loss, withLock rejects with the error of the work, and else with L
   assert.match(`${warnings}`, /^lock "loses" with token \d+: lost: it was held for/);
   await assert.rejects(
     run((lock) => aborted(lock.signal)),
-    { reason: 'LOST' },
+    { reason: 'LOST', message: /maximum time\. The work ran to its end, so its writes may have been committed\.$/ },
   );
   await assert.rejects(
     run(({ signal }) => work(HOUR, null, { signal })),
-    { reason: 'LOST' },
+    { reason: 'LOST', message: /maximum time$/ },
+  );
+});
+
+test('work that never looks at its lock, and a block, are told that their writes may stand', async (t) => {
+  warningsOf(t);
+  await using client = new Client({ ttlMs: HOUR });
+  const lost = { reason: 'LOST', message: /time\. The work ran to its end, so its writes may have been committed\.$/ };
+  const outlast = (lock: Lock) => {
+    lock.extend(1);
+    return until(() => !lock.valid());
+  };
+  await assert.rejects(client.withLock('stands', outlast), lost);
+  await assert.rejects(async () => {
+    await using lock = await client.lock('stands');
+    await outlast(lock);
+  }, lost);
+});
+
+test("an AbortError of the work's own is passed on", async () => {
+  await using client = new Client({ ttlMs: HOUR });
+  const { reason } = AbortSignal.abort();
+  await assert.rejects(
+    client.withLock('own abort', () => Promise.reject(reason)),
+    (error) => error === reason,
   );
 });
 

@@ -37,7 +37,8 @@ async function work(lock) {
       const line = queue.shift();
       if (line === 'return') return;
       if (line === 'fail') throw new Error('broken step');
-      await call(line);
+      if (line === 'check') console.log('handle', lock.valid() ? 'valid' : 'invalid');
+      else await call(line);
     }
   } finally {
     lock.signal.removeEventListener('abort', told);

@@ -11,8 +11,6 @@ import { map, timeout } from 'rxjs';
 import { interceptor } from './interceptor.mjs';
 
 const client = new Client();
-const warnings = [];
-process.on('warning', ({ message }) => message.includes('if it does the work') && warnings.push(message));
 
 let running = 0;
 let most = 0;
@@ -25,12 +23,12 @@ async function work() {
   return 'done';
 }
 
-async function send(url) {
+async function send(url, runs) {
   most = finished = 0;
   const post = () => fetch(url, { method: 'POST' }).then((answer) => (answer.ok ? answer.text() : answer.status));
   const answers = [...new Set(await Promise.all(Array.from({ length: 5 }, post)))];
-  while (finished < 5) await sleep(10);
-  return { answers, overlapped: most > 1, warnings: warnings.length };
+  while (finished < runs) await sleep(10);
+  return { answers, overlapped: most > 1, finished };
 }
 
 const web = express();
@@ -72,16 +70,16 @@ const nest = await NestFactory.create(App, { logger: false });
 await nest.listen(0, '127.0.0.1');
 const nestUrl = await nest.getUrl();
 
-for (const [url, answer, overlapped, warnings] of [
-  [`${expressUrl}/handler`, 'done', false, 0],
-  [`${expressUrl}/middleware`, 'done', true, 0],
-  [`${nestUrl}/handler`, 'done', false, 0],
-  [`${nestUrl}/interceptor`, 'done!', false, 0],
-  [`${nestUrl}/timeout`, 500, false, 0],
-  [`${nestUrl}/fails`, 500, false, 0],
-  [`${nestUrl}/wrong`, 'done', true, 1],
+for (const [url, answer, overlapped, runs] of [
+  [`${expressUrl}/handler`, 'done', false, 5],
+  [`${expressUrl}/middleware`, 'done', true, 5],
+  [`${nestUrl}/handler`, 'done', false, 5],
+  [`${nestUrl}/interceptor`, 'done!', false, 5],
+  [`${nestUrl}/timeout`, 500, false, 5],
+  [`${nestUrl}/fails`, 500, false, 5],
+  [`${nestUrl}/wrong`, 500, false, 0],
 ]) {
-  assert.deepEqual({ url, ...(await send(url)) }, { url, answers: [answer], overlapped, warnings });
+  assert.deepEqual({ url, ...(await send(url, runs)) }, { url, answers: [answer], overlapped, finished: runs });
 }
 console.log('all trials passed');
 process.exit(0);
