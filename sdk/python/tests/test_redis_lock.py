@@ -75,15 +75,84 @@ def test_people_see_the_token(client, timeout, token):
     assert lock.local.token is None
 
 
-def test_a_token_gives_no_power_to_another_object(client, timeout):
-    with Lock(client, "redis/copied", timeout=timeout) as lock:
-        other = Lock(client, "redis/copied", timeout=timeout)
-        for other.local.token in (lock.local.token, bytes(lock.local.token)):
-            assert not other.owned()
-            for call in (other.release, lambda: other.do_release(lock.local.token)):
-                with pytest.raises(LockError):
-                    call()
+@pytest.mark.parametrize("copy", [lambda token: token, bytes, bytes.decode])
+def test_another_object_acts_by_the_token(client, copy):
+    lock, other = (Lock(client, "redis/copied", timeout=60) for _ in range(2))
+    assert lock.acquire()
+    token = other.local.token = copy(lock.local.token)
+    assert other.owned()
+    assert other.reacquire()
+    assert other.extend(60)
+    assert 90 < client.get(lock.name).ttl <= 120
+    other.release()
+    assert (other.local.token, lock.locked()) == (None, False)
+    with pytest.raises(LockNotOwnedError):
+        lock.release()
+    with lock:  # an old token does not reach the next holder
+        other.local.token = token
+        assert not other.owned()
+        for call in (
+            other.reacquire,
+            lambda: other.extend(1),
+            other.release,
+            lambda: other.do_release(token),
+        ):
+            with pytest.raises(LockNotOwnedError):
+                call()
         assert lock.owned()
+
+
+def test_a_lock_without_a_timeout_cannot_be_passed_on(client):
+    with Lock(client, "redis/unpassed") as lock:
+        other = Lock(client, lock.name)
+        other.local.token = bytes(lock.local.token)
+        assert other.owned()
+        with pytest.raises(raftlock.InvalidError, match="Give it a timeout"):
+            other.release()
+        assert lock.owned()
+
+
+def test_an_object_releases_by_a_copy_of_its_token(client, timeout):
+    lock = Lock(client, "redis/own copy", timeout=timeout)
+    assert lock.acquire(token="me")
+    lock.do_release("me")
+    assert not lock.locked()
+
+
+def test_a_task_acts_by_the_token(agent, client):
+    async def main(lock):
+        await lock.do_release(b"first")
+        assert Lock(client, lock.name, timeout=60).acquire(blocking=False, token="second")
+        lock.local.token = b"second"
+        assert [await lock.owned(), await lock.extend(1)] == [True, True]
+        await lock.release()
+        assert not await lock.locked()
+
+    assert Lock(client, "redis/passed", timeout=60).acquire(token="first")
+    run_async(agent, "redis/passed", 60, main)
+
+
+FORKS = """
+import os, sys, raftlock
+from raftlock.redis_lock import Lock
+with Lock(raftlock.Client(sys.argv[1]), "redis/forks") as lock:
+    if child := os.fork():
+        print(os.waitpid(child, 0)[1], lock.locked())
+    else:
+        try:
+            lock.release()
+        except raftlock.ForkedError:
+            print("refused")
+"""
+
+
+def test_a_forked_child_cannot_release(agent):
+    assert outputs(script(FORKS, agent.socket))[0] == "refused\n0 True\n"
+
+
+def test_an_override_that_would_not_be_called():
+    with pytest.raises(TypeError, match="override extend instead"):
+        type("Mine", (Lock,), {"do_extend": print})
 
 
 @pytest.mark.parametrize(
@@ -374,9 +443,25 @@ def test_extend(client):
     assert 150 < ttl() <= 201
     assert lock.extend(300, replace_ttl=True)
     assert ttl() == 300
-    assert lock.reacquire()
-    assert ttl() == 300, "it does not become shorter"
+    for shorten in (lock.reacquire, lambda: lock.extend(2, replace_ttl=True), lambda: lock.extend(-100)):
+        with pytest.raises(raftlock.InvalidError, match="it has had 300 s"):
+            shorten()
+    assert ttl() == 300
     lock.release()
+
+
+def test_time_can_always_be_added(client, monkeypatch):
+    with Lock(client, "redis/added", timeout=60) as lock:
+        monkeypatch.setattr(_redis_base, "_left", lambda _: 5)
+        assert lock.extend(10)
+        assert lock.extend(60, replace_ttl=True)
+        assert client.get(lock.name).ttl == 60
+
+
+@pytest.mark.parametrize("seconds", [33.3333333337, 100 / 3])
+def test_the_same_time_is_not_shorter(client, seconds):
+    with Lock(client, "redis/same", timeout=seconds) as lock:
+        assert lock.reacquire()
 
 
 def test_extend_a_lock_that_has_ended(client):

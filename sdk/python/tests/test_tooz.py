@@ -124,7 +124,7 @@ def test_errors_are_those_of_tooz(agent, coordinator):
         coordination.get_coordinator(f"raftlock://{agent.socket}?ttl=0.1", b"one")
 
 
-@pytest.mark.parametrize("wait", ["0.01", "10ms", "0", 0, timedelta(milliseconds=10)])
+@pytest.mark.parametrize("wait", ["0.01", "10ms", "0", 0, -1, timedelta(milliseconds=10)])
 @pytest.mark.usefixtures("patient")
 def test_ways_to_give_a_wait(coordinator, wait):
     with coordinator.get_lock(b"tooz/wait")(blocking=wait):
@@ -140,6 +140,23 @@ def test_ways_to_give_a_ttl(agent, client, ttl, seconds):
     with it.get_lock(b"tooz/ttl"):
         assert client.get("tooz/ttl").ttl == seconds
     it.stop()
+
+
+@pytest.mark.usefixtures("patient")
+def test_a_time_in_blocking_replaces_the_timeout(coordinator):
+    with coordinator.get_lock(b"tooz/both"):
+        assert not coordinator.get_lock(b"tooz/both").acquire(blocking=0.01, timeout=3600)
+
+
+def test_options_of_other_drivers(agent, client):
+    url = f"raftlock://{agent.socket}"
+    it = coordination.get_coordinator(f"{url}?timeout=5&membership_timeout=5", b"one", lock_timeout=40)
+    it.start()
+    with it.get_lock(b"tooz/options"):
+        assert client.get("tooz/options").ttl == 40
+    it.stop()
+    with pytest.raises(tooz.ToozError, match="no option 'namespace'"):
+        coordination.get_coordinator(f"{url}?namespace=shop", b"one")
 
 
 def test_errors_name_the_parameter_and_the_value(agent, coordinator):

@@ -10,7 +10,7 @@ import uuid
 from collections.abc import Iterator
 from datetime import timedelta
 from types import SimpleNamespace
-from typing import Any, Generic, Literal, TypeVar
+from typing import Any, Generic, Literal, TypeGuard, TypeVar
 
 from raftlock._abort import Abort
 from raftlock._adapting import Caller, Holds, as_text, current_caller
@@ -19,6 +19,7 @@ from raftlock._client import Client
 from raftlock._clock import SECOND, boottime, to_seconds
 from raftlock._core.ttls import TTL_MAX, TTL_MIN
 from raftlock._errors import (
+    ForkedError,
     HeldError,
     InvalidError,
     LostError,
@@ -37,6 +38,7 @@ from raftlock._lock import Lock as Handle
 from raftlock._log import log
 from raftlock._outer import OuterLocks, name_lost_lock
 from raftlock._plain import PlainLock, generate_owner
+from raftlock._reads import LockInfo
 from raftlock._requeue import REQUEUE_PAUSE
 from raftlock._session import on_session_thread
 from raftlock._timeouts import time_left
@@ -72,6 +74,8 @@ AGENT_TIMEOUT = 10.0
 _UNDO_TIMEOUT = 1.0
 # The agent reports a grant only while at least this part of its TTL is left.
 _LEFT_MIN = 1 / 6
+# redis-py calls these methods of a subclass. They talk to Redis, so this lock has nothing like them.
+_REDIS_HOOKS = ("do_acquire", "do_extend", "do_reacquire")
 # Errors that mean that somebody else may hold the lock now.
 _NOT_OWNED = (
     LostError,
@@ -89,6 +93,7 @@ class Hold(bytes):
 
     grant: PlainLock | Handle
     fencing_token: int
+    taker: object  # the mark of the lock object that took it
     releasing: threading.Lock  # for asyncio, where the release of a cancelled task may still be running
     ended = False  # its release has begun, or it is known to be lost
     released = False  # the cluster has confirmed its release
@@ -232,9 +237,16 @@ class BaseLock(Generic[C]):
         self.raise_on_release_error = raise_on_release_error
         self.local = threading.local() if thread_local else SimpleNamespace()
         self.local.token = None
+        self._mark = object()  # a reference to self in a hold would make a cycle
         # With thread_local, these two let a finalizer on another thread find the holds that it must release.
         self._first_users: list[Holds[Hold]] = []  # of the first two threads that have called acquire
         self._open_blocks: list[Holds[Hold]] = []  # one for each with block
+
+    def __init_subclass__(cls, **options: Any) -> None:
+        super().__init_subclass__(**options)
+        for hook in _REDIS_HOOKS:
+            if hasattr(cls, hook):
+                raise TypeError(f"{cls.__name__}.{hook} would never be called; override {hook[3:]} instead")
 
     def __repr__(self) -> str:
         return f"<{type(self).__module__}.{type(self).__name__} {self.name!r}>"
@@ -246,7 +258,9 @@ class BaseLock(Generic[C]):
         Raises LockError if the lock is not held. This compares the clock with the lock's deadline,
         without a request to the agent.
         """
-        hold = self._hold("use")
+        hold = self._holds.of(current_caller())
+        if hold is None:
+            raise LockError("Cannot use a lock that is not held", self.name)
         if not hold.valid():
             raise LockNotOwnedError("Cannot use a lock that is no longer held", self.name)
         return hold.fencing_token
@@ -264,17 +278,53 @@ class BaseLock(Generic[C]):
         holds: Holds[Hold] = state.get("holds") or state.setdefault("holds", Holds())
         return holds
 
-    def _hold(self, verb: str) -> Hold:
-        hold = self._holds.of(current_caller())
-        if hold is None:
-            raise LockError(f"Cannot {verb} a lock that is not held", self.name)
-        return hold
+    def _is_own(self, token: bytes | None) -> TypeGuard[Hold]:
+        return isinstance(token, Hold) and token.taker is self._mark
 
-    def _hold_with(self, token: bytes) -> Hold:
-        for hold in self._holds:
-            if hold is token:
-                return hold
-        raise LockNotOwnedError(f"Cannot release a lock that this object did not take: {token!r}", self.name)
+    def _token(self, caller: Caller) -> bytes | None:
+        """Return the token that the application has put into local.token, or else the caller's hold."""
+        given: bytes | None = getattr(self.local, "token", None)
+        return self._holds.of(caller) if given is None or self._is_own(given) else self._as_own(given)
+
+    def _as_own(self, token: bytes) -> bytes:
+        """Return this object's hold if the token is a copy of it, and otherwise the token."""
+        if self._is_own(token):
+            return token
+        text = as_text("token", token)
+        return next((hold for hold in self._holds if hold.valid() and as_text("token", hold) == text), token)
+
+    def _token_to(self, verb: str) -> bytes:
+        token = self._token(current_caller())
+        if token is None:
+            raise LockError(f"Cannot {verb} a lock that is not held", self.name)
+        return token
+
+    def _token_to_release(self, token: bytes) -> bytes:
+        """Check the argument of do_release."""
+        if self._is_own(token) and not any(hold is token for hold in self._holds):
+            raise LockNotOwnedError("Cannot release a lock that is no longer held", self.name)
+        return self._as_own(token)
+
+    def _read_if_held_with(self, token: bytes) -> LockInfo | None:
+        info = self._client.get(as_text("name", self.name))
+        return info if info.held and info.metadata.get("token") == as_text("token", token) else None
+
+    def _hold_with(self, verb: str, token: bytes) -> Hold:
+        """Return the hold with this token. If another object or process took it, ask the cluster."""
+        if self._is_own(token):
+            return token
+        asked, info = boottime() / SECOND, self._read_if_held_with(token)
+        if info is None or info.holder is None:
+            raise LockNotOwnedError(f"Cannot {verb} a lock that is not held with token {token!r}", self.name)
+        if info.holder.session:
+            raise InvalidError(
+                f"cannot {verb} lock {self.name!r} by its token: a lock without a timeout belongs to the"
+                " object that took it. Give it a timeout to pass it on"
+            )
+        hold, deadline = Hold(), asked + min(info.lease_left or 0.0, info.ttl)
+        name = as_text("name", self.name)
+        hold.grant = PlainLock(name, info.holder.owner, info.holder.token, info.ttl, deadline, None)
+        return hold
 
     def _trying(self, caller: Caller) -> None:
         holds = self._holds
@@ -284,7 +334,7 @@ class BaseLock(Generic[C]):
 
     def _took(self, caller: Caller, attempt: Attempt, grant: PlainLock | Handle) -> bool:
         hold = Hold(attempt.token)
-        hold.grant, hold.fencing_token, hold.releasing = grant, 0, threading.Lock()
+        hold.grant, hold.fencing_token, hold.taker, hold.releasing = grant, 0, self._mark, threading.Lock()
         with contextlib.suppress(*_NOT_OWNED):  # already lost: the hold's valid() will return False
             hold.fencing_token = grant.token
         for other in self._holds:
@@ -318,6 +368,8 @@ class BaseLock(Generic[C]):
             holds = self.local.holds = blocks[0]
         try:
             yield
+        except ForkedError:
+            pass  # the parent is in the same block, and releases the lock at its end
         except LockError as err:
             if self.raise_on_release_error:
                 raise
@@ -332,28 +384,32 @@ class BaseLock(Generic[C]):
     @contextlib.contextmanager
     def _releasing(self, caller: Caller) -> Iterator[bytes]:
         """Yield the token to release. Then forget the hold, unless the release can be tried again."""
-        token: Any = self._holds.of(caller)
+        given, token = getattr(self.local, "token", None), self._token(caller)
         if token is None:
-            token = getattr(self.local, "token", None)  # the application may have set local.token
-            if token is None or isinstance(token, Hold):
-                raise LockError("Cannot release a lock that is not held", self.name)
+            raise LockError("Cannot release a lock that is not held", self.name)
         try:
             yield token
         except LockNotOwnedError:
-            self._forget(token)
+            self._forget(token, given)
             raise
-        self._forget(token)
+        self._forget(token, given)
 
-    def _forget(self, hold: Hold) -> None:
-        self._holds.remove(hold)
-        if getattr(self.local, "token", None) is hold:
+    def _forget(self, token: bytes, given: bytes | None) -> None:
+        """`given` is what local.token was when the release began."""
+        if self._is_own(token):
+            self._holds.remove(token)
+        now = getattr(self.local, "token", None)
+        if now is token or (now is given and not self._is_own(now)):
             self.local.token = None
 
     def _locked(self) -> bool:
         return self._client.get(as_text("name", self.name)).held
 
-    def _report_owned(self, hold: Hold | None, own: list[Hold]) -> bool:
+    def _report_owned(self, token: bytes | None, own: list[Hold]) -> bool:
         """Answer a call of owned. If the answer is False, release the lost handles among `own`."""
+        hold = token if self._is_own(token) else None
+        if token is not None and hold is None:
+            return self._read_if_held_with(token) is not None
         try:
             if self._owned(hold):
                 return True
@@ -377,8 +433,12 @@ class BaseLock(Generic[C]):
         hold.ended = True
         return False
 
-    def _release(self, hold: Hold) -> None:
-        grant, hold.ended = hold.grant, True
+    def _release(self, token: bytes) -> None:
+        hold = self._hold_with("release", token)
+        grant = hold.grant
+        if isinstance(grant, Handle):
+            grant._refuse_if_forked()
+        hold.ended = True
         if hold.released:  # an earlier, cancelled call already released the lock
             return
         with self._errors_of_redis("release", hold):
@@ -392,33 +452,44 @@ class BaseLock(Generic[C]):
                     raise
             hold.released = True
 
-    def _extend(self, hold: Hold, additional_time: Time, replace_ttl: bool) -> Literal[True]:
+    def _extend(self, token: bytes, additional_time: Time, replace_ttl: bool) -> Literal[True]:
         more = _seconds("additional_time", additional_time)
-        if isinstance(hold.grant, Handle):
-            # Like redis-py: LockError for timeout=None, LockNotOwnedError for timeout=0.
-            error = LockError if self.timeout is None else LockNotOwnedError
-            raise error("Cannot extend a lock that has no timeout", self.name)
-        left = 0.0 if replace_ttl else _left(hold.grant)
-        if (left + more) * SECOND > TTL_MAX:
+        if self.timeout is None:
+            raise LockError("Cannot extend a lock that has no timeout", self.name)
+        hold = self._hold_with("extend", token)
+        if isinstance(hold.grant, Handle):  # timeout=0, for which redis-py raises this error
+            raise LockNotOwnedError("Cannot extend a lock that has no timeout", self.name)
+        ttl = more if replace_ttl or not more else _left(hold.grant) + more
+        if ttl * SECOND > TTL_MAX:
             raise InvalidError(
                 f"additional_time must not extend the timeout beyond 24 h, got {additional_time!r}"
             )
-        return self._renew("extend", hold, left + more)
+        return self._renew("extend", hold, ttl, may_round_up=more > 0 and not replace_ttl)
 
-    def _reacquire(self, hold: Hold) -> Literal[True]:
+    def _reacquire(self, token: bytes) -> Literal[True]:
         if self.timeout is None:
             raise LockError("Cannot reacquire a lock that has no timeout", self.name)
-        return self._renew("reacquire", hold, _ttl(self.timeout))
+        return self._renew("reacquire", self._hold_with("reacquire", token), _ttl(self.timeout))
 
-    def _renew(self, verb: str, hold: Hold, ttl: float) -> Literal[True]:
+    def _renew(self, verb: str, hold: Hold, ttl: float, may_round_up: bool = False) -> Literal[True]:
+        """Let the lock end in `ttl` seconds. As in Redis, a time that is not positive changes nothing."""
         grant = hold.grant
         with self._errors_of_redis(verb, hold):
-            if ttl > 0 and isinstance(grant, PlainLock):
+            # The cluster never lowers a TTL, and a wait may have raised it to _WAIT_TTL_MIN.
+            allowed = math.inf if may_round_up else max(ttl, _WAIT_TTL_MIN) + 0.001
+            if ttl > 0 and isinstance(grant, PlainLock) and grant.ttl <= allowed:
                 ttl = max(ttl, TTL_MIN / SECOND)
                 hold.grant = self._client.renew(grant.name, grant.owner, ttl=ttl, token=grant.token)
-            elif not self._owned(hold):
+                return True
+            if not self._owned(hold):
                 raise LostError
-        return True
+        if ttl <= 0:
+            return True
+        had = f"{grant.ttl:g} s" if isinstance(grant, PlainLock) else "no timeout"
+        raise InvalidError(
+            f"cannot {verb} lock {self.name!r} to {ttl:g} s, because it has had {had}, and its time cannot"
+            " become shorter. It is still held. Acquire it with the shortest time that you need"
+        )
 
     @contextlib.contextmanager
     def _errors_of_redis(self, verb: str, hold: Hold) -> Iterator[None]:

@@ -16,17 +16,19 @@ What is different:
 
 - Each grant of the lock has a fencing token, which is higher than the one before.
 - Without a timeout, the lock is renewed for as long as the process lives, and is free when the
-  process ends. In Redis, such a lock stays taken forever. In a forked child, release does nothing.
+  process ends. In Redis, such a lock stays taken forever. In a forked child, release raises
+  ForkedError, and the end of a with block leaves the lock to the parent.
 - With a timeout, the lock is not renewed: it ends after that time, as in Redis, even if your code
   still works. It does not end earlier if your process dies. So if you gave a timeout only because
   a process may die, leave it out.
 - A timeout is 0.2 s to 24 h, and at least 1 s if acquire had to wait. 0 means no timeout. All times
   can be timedeltas.
-- extend and reacquire never make the time shorter. If the lock was once given 60 s, each later call
-  gives it at least 60 s from then.
+- A lock's time cannot become shorter. If it has once had 60 s, extend and reacquire raise InvalidError
+  if you set less or subtract time. If you add time, it has at least 60 s from then.
 - Callers who wait get the lock in the order in which they came. `sleep` has no effect.
-- The token that you give to acquire, and `local.token`, are only labels: `raftlock get` shows
-  it in the lock's metadata. Another object or process cannot release the lock with it.
+- Another object or process can release or extend the lock by its token only if it has a timeout.
+  Otherwise that raises InvalidError. The token is no secret: `raftlock get` shows it.
+- A subclass cannot have do_acquire, do_extend or do_reacquire.
 - Threads and tasks can share a Lock. One whose lock has expired never releases or extends the lock
   that another one has taken since, and never gets its fencing token. If one of them acquires
   the lock and another releases it, create a new Lock each time.
@@ -103,7 +105,7 @@ class Lock(BaseLock[Client]):
     def owned(self) -> bool:
         """Whether this object holds the lock."""
         caller = current_caller()
-        return self._report_owned(self._holds.of(caller), self._holds.outside_block(caller))
+        return self._report_owned(self._token(caller), self._holds.outside_block(caller))
 
     def release(self) -> None:
         """Release the lock.
@@ -116,16 +118,16 @@ class Lock(BaseLock[Client]):
 
     def do_release(self, expected_token: bytes) -> None:
         """The part of release that talks to the agent. Subclasses can override it, as in redis-py."""
-        self._release(self._hold_with(expected_token))
+        self._release(self._token_to_release(expected_token))
 
     def extend(self, additional_time: Time, replace_ttl: bool = False) -> Literal[True]:
         """Add this many seconds to the lock's time or, with replace_ttl, count them from now.
 
         If the resulting time is not positive, nothing changes. Raises LockError if the lock has no
-        timeout, or as release does.
+        timeout, or as release does. Raises InvalidError if the time would become shorter.
         """
-        return self._extend(self._hold("extend"), additional_time, replace_ttl)
+        return self._extend(self._token_to("extend"), additional_time, replace_ttl)
 
     def reacquire(self) -> Literal[True]:
         """Reset the lock's time to its full timeout. Raises the same errors as extend."""
-        return self._reacquire(self._hold("reacquire"))
+        return self._reacquire(self._token_to("reacquire"))

@@ -66,8 +66,8 @@ class Lock(BaseLock[AsyncClient]):
     def owned(self) -> Coroutine[Any, Any, bool]:
         """Whether this object holds the lock."""
         caller = current_caller()
-        hold, own = self._holds.of(caller), self._holds.outside_block(caller)
-        return self.client._call("owned", lambda _: self._report_owned(hold, own), AGENT_TIMEOUT)
+        token, own = self._token(caller), self._holds.outside_block(caller)
+        return self.client._call("owned", lambda _: self._report_owned(token, own), AGENT_TIMEOUT)
 
     def release(self) -> Coroutine[Any, Any, None]:
         """Release the lock. If the task is cancelled while it waits for the answer, the release continues."""
@@ -75,7 +75,11 @@ class Lock(BaseLock[AsyncClient]):
 
     async def do_release(self, expected_token: bytes) -> None:
         """The part of release that talks to the agent. Subclasses can override it, as in redis-py."""
-        hold = self._hold_with(expected_token)
+        hold = self._token_to_release(expected_token)
+        if not self._is_own(hold):
+            return await to_its_end(
+                self.client._submit("release", lambda _: self._release(hold), AGENT_TIMEOUT)
+            )
         hold.ended = True  # set here: the task may be cancelled before the thread starts
         if not can_await([]):
             return self._release(hold)
@@ -90,15 +94,15 @@ class Lock(BaseLock[AsyncClient]):
 
     def extend(self, additional_time: Time, replace_ttl: bool = False) -> Coroutine[Any, Any, Literal[True]]:
         """Add this many seconds to the lock's time or, with replace_ttl, count them from now."""
-        hold = self._hold("extend")
+        token = self._token_to("extend")
         return self.client._call(
-            "extend", lambda _: self._extend(hold, additional_time, replace_ttl), AGENT_TIMEOUT
+            "extend", lambda _: self._extend(token, additional_time, replace_ttl), AGENT_TIMEOUT
         )
 
     def reacquire(self) -> Coroutine[Any, Any, Literal[True]]:
         """Reset the lock's time to its full timeout."""
-        hold = self._hold("reacquire")
-        return self.client._call("reacquire", lambda _: self._reacquire(hold), AGENT_TIMEOUT)
+        token = self._token_to("reacquire")
+        return self.client._call("reacquire", lambda _: self._reacquire(token), AGENT_TIMEOUT)
 
     async def _acquire(self, caller: Caller, attempt: Attempt) -> bool:
         self._trying(caller)

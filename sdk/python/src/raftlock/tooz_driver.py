@@ -10,7 +10,9 @@ tooz finds the driver by itself when this package is installed. The URL is one o
     raftlock://                            the agent's socket is where raftlock.Client looks for it
     raftlock:///run/raftlock.sock?ttl=30s  another socket, and another TTL; see raftlock.Client
 
-A time is a number of seconds, a timedelta, or text such as "30", "500ms" or "1m30s".
+A time is a number of seconds, a timedelta, or text such as "30", "500ms" or "1m30s". The options
+lock_timeout and timeout of other drivers mean the same as ttl. Others that affect locks, such as
+namespace, raise ToozError.
 
 What it offers: locks, exclusive and shared. They are renewed for as long as the process lives, so
 you need not call heartbeat. Send a lock's fencing_token with each write. If the lock was
@@ -53,6 +55,10 @@ Time = float | timedelta | str
 _AGENT_TIMEOUT = 10.0
 # How often, in seconds, break_ polls the lock.
 _POLL = 0.1
+# The names of the TTL among a coordinator's options. The first that is given counts.
+_TTL_OPTIONS = ("ttl", "lock_timeout", "timeout")
+# These options have no effect on locks.
+_GROUP_OPTIONS = ("membership_timeout", "leader_timeout")
 _UNITS = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 _PART = r"(\d+(?:\.\d*)?|\.\d+)(ns|us|ms|s|m|h)"
 
@@ -95,7 +101,8 @@ class Lock(locking.Lock):
     ) -> None:
         caller = current_caller()
         try:
-            unreleased = self._holds.of(caller) is not None
+            held = self._holds.of(caller)
+            unreleased = held is not None and not held._forked()
             if not self.release() and unreleased and exc_type is None:
                 raise tooz.ToozError(f"lock {self._text!r} was lost before the end of its with block")
         finally:
@@ -106,15 +113,16 @@ class Lock(locking.Lock):
     ) -> bool:
         """Take the lock. Return False if somebody else holds it until the time is up.
 
-        As with other drivers, `blocking` can also be the time to wait.
+        As with other drivers, `blocking` can also be the time to wait, and then replaces `timeout`.
         """
         client = self._coordinator.client
         self._holds.trying(current_caller())
         with _errors_of_tooz():
             limit = None if timeout is None else _seconds("timeout", timeout)
             if blocking is not None and not isinstance(blocking, bool):
-                wait = _seconds("blocking", blocking)
-                blocking, limit = wait != 0, wait if limit is None else limit
+                limit = _seconds("blocking", blocking)
+            if limit is not None and limit <= 0:  # for Client.lock, -1 would mean no limit
+                blocking = False
             try:
                 if blocking:
                     held = client.lock(self._text, shared=shared, timeout=limit)
@@ -128,9 +136,9 @@ class Lock(locking.Lock):
         return True
 
     def release(self) -> bool:
-        """Release the lock. Return False if it was not held, or had been lost."""
+        """Release the lock. Return False if it was not held, had been lost, or is the parent process's."""
         held = self._holds.of(current_caller())
-        if held is None:
+        if held is None or held._forked():
             return False
         self._holds.remove(held)
         with _errors_of_tooz():
@@ -198,8 +206,12 @@ class Driver(coordination.CoordinationDriver):
     def __init__(self, member_id: bytes, url: netutils.SplitResult, options: dict[str, Any]) -> None:
         super().__init__(member_id, url, options)
         self._url = url
+        given = utils.collapse(options)
+        if unknown := sorted(given.keys() - {*_TTL_OPTIONS, *_GROUP_OPTIONS}):
+            raise tooz.ToozError(f"the RaftLock driver has no option {unknown[0]!r}; it supports ttl")
+        option = next((name for name in _TTL_OPTIONS if name in given), "ttl")
         with _errors_of_tooz():
-            self._ttl = _seconds("ttl", utils.collapse(options).get("ttl", DEFAULT_TTL))
+            self._ttl = _seconds(option, given.get(option, DEFAULT_TTL))
         self.client = self._new_client()
 
     def get_lock(self, name: bytes) -> Lock:
