@@ -251,7 +251,7 @@ def test_a_loss_raises_lost_error(agent: Agent, disturb: Step) -> None:
                 await disturb()
                 await lose(held[1])
 
-        @raftlock.scheduled("cancels/job", at_least=0, socket=agent.socket)
+        @raftlock.scheduled("cancels/job", at_least=0, at_most=60, socket=agent.socket)
         async def job() -> None:
             await disturb()
             await lose(raftlock.current_lock())
@@ -268,7 +268,7 @@ def test_healthy_work_is_not_reported_as_overdue(
 ) -> None:
     monkeypatch.setattr("raftlock._work.OVERDUE_AFTER", 0.1)
 
-    @raftlock.scheduled("cancels/healthy", at_least=0, socket=agent.socket)
+    @raftlock.scheduled("cancels/healthy", at_least=0, at_most=60, socket=agent.socket)
     async def job() -> None:
         await failed_task_group()
         await asyncio.sleep(1.3)  # the count is read once a second

@@ -73,7 +73,7 @@ def take(kind: str, client: raftlock.Client, name: str) -> Call:
             driver = coordination.get_coordinator("raftlock://", b"test")
             driver.client = client
             return left_inside(driver.get_lock(name.encode()))
-    job = raftlock.scheduled(name, at_least=0, socket=client._socket)(lambda: (yield))()
+    job = raftlock.scheduled(name, at_least=0, at_most=60, socket=client._socket)(lambda: (yield))()
     next(job)
     return job.close
 

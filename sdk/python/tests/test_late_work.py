@@ -158,7 +158,7 @@ def test_a_guard_warns_once_of_an_unfinished_future(caplog):
 
 
 def test_a_scheduled_job_can_return_what_cannot_be_inspected(agent):
-    scheduled = raftlock.scheduled("late/job", at_least=0, socket=agent.socket)
+    scheduled = raftlock.scheduled("late/job", at_least=0, at_most=60, socket=agent.socket)
 
     async def returns(result):
         return result

@@ -9,6 +9,7 @@ import pickle
 import threading
 from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import timedelta
+from unittest import mock
 
 import pytest
 from conftest import eventually, outputs, script
@@ -21,7 +22,7 @@ def test_one_of_many_runs_the_job(agent, client):
     """Each thread is a host: it has a session of its own."""
     ran = []
 
-    @raftlock.scheduled("job/many", at_least=300, socket=agent.socket)
+    @raftlock.scheduled("job/many", at_least=300, at_most=60, socket=agent.socket)
     def job(n, *, add):
         """It adds."""
         assert client.get("job/many").held
@@ -43,7 +44,7 @@ def test_one_of_many_runs_the_job(agent, client):
 def test_async(agent):
     ran = []
 
-    @raftlock.scheduled("job/async", at_least=300, socket=agent.socket)
+    @raftlock.scheduled("job/async", at_least=300, at_most=60, socket=agent.socket)
     async def job(n):
         await asyncio.sleep(0)
         ran.append(n)
@@ -61,7 +62,7 @@ def test_errors_of_the_job(agent):
     """They are passed on, also the one that means "skipped" if it comes from scheduled itself."""
     for n, error in enumerate((KeyError("x"), raftlock.HeldError("another lock"))):
 
-        @raftlock.scheduled(f"job/fails{n}", at_least=300, socket=agent.socket)
+        @raftlock.scheduled(f"job/fails{n}", at_least=300, at_most=60, socket=agent.socket)
         def job(error=error):
             raise error
 
@@ -73,11 +74,11 @@ def test_errors_of_the_job(agent):
 
 def test_the_lock_is_lost_while_the_job_runs(agent, lose):
     with pytest.raises(raftlock.LostError):
-        raftlock.scheduled("job/lost", at_least=0, socket=agent.socket)(lose)()
+        raftlock.scheduled("job/lost", at_least=0, at_most=60, socket=agent.socket)(lose)()
 
 
 def test_a_job_without_an_agent(tmp_path):
-    @raftlock.scheduled("job/none", at_least=300, timeout=0.1, socket=tmp_path / "none.sock")
+    @raftlock.scheduled("job/none", at_least=300, at_most=60, timeout=0.1, socket=tmp_path / "none.sock")
     def job():
         raise AssertionError("it ran")
 
@@ -85,25 +86,65 @@ def test_a_job_without_an_agent(tmp_path):
         job()
 
 
+def test_a_maximum_time_is_needed():
+    for missing in {}, {"at_most": None}:
+        with pytest.raises(TypeError, match="at_most"):
+            raftlock.scheduled("a", at_least=10, **missing)
+
+
+@pytest.mark.parametrize("wrap", [lambda task: task, functools.partial, functools.cache])
+def test_a_task_of_a_scheduler_is_refused(wrap):
+    class Task:
+        __call__ = apply_async = print
+
+    decorate = raftlock.scheduled("a", at_least=10, at_most=60)
+    with pytest.raises(TypeError, match="below the task's decorator"):
+        decorate(wrap(Task()))
+    assert callable(decorate(wrap(mock.Mock())))
+
+
+@pytest.mark.parametrize("job", [print, asyncio.sleep])
+@pytest.mark.parametrize(
+    ("options", "limit"),
+    [
+        ({"at_least": 300}, 150),
+        ({"at_least": 2}, 5),
+        ({"at_least": 0}, 10),
+        ({"at_least": 300, "timeout": 7}, 7),
+        ({"at_least": 300, "timeout": None}, 150),
+        ({"at_least": 0, "timeout": None}, None),
+    ],
+)
+def test_how_long_a_job_waits_for_its_agent(monkeypatch, job, options, limit):
+    def give_up(_client, _name, _try, _ttl, timeout, *_):
+        raise TimeoutError(timeout)
+
+    for client in raftlock.Client, raftlock.AsyncClient:
+        monkeypatch.setattr(client, "_acquire", give_up)
+    with pytest.raises(TimeoutError) as err:
+        asyncio.run(raftlock.scheduled("a", at_most=600, **options)(job)())
+    assert err.value.args == (limit,)
+
+
 def test_errors_name_the_parameter():
     with pytest.raises(TypeError, match=r"^at_least.*'5m'"):
-        raftlock.scheduled("a", at_least="5m")
+        raftlock.scheduled("a", at_least="5m", at_most=60)
     with pytest.raises(TypeError, match=r"^timeout.*'5m'"):
-        raftlock.scheduled("a", at_least=1, timeout="5m")
+        raftlock.scheduled("a", at_least=1, at_most=60, timeout="5m")
     with pytest.raises(TypeError, match=r"job.*None"):
-        raftlock.scheduled("a", at_least=timedelta(minutes=1), timeout=timedelta(seconds=1))(None)
+        raftlock.scheduled("a", at_least=timedelta(minutes=1), at_most=60, timeout=timedelta(seconds=1))(None)
 
 
 @pytest.mark.parametrize(("name", "at_least"), [("", 1), ("a", -1), ("a", 366 * 86400 + 1)])
 def test_bad_values_are_refused_before_the_first_run(name, at_least):
     with pytest.raises(raftlock.InvalidError):
-        raftlock.scheduled(name, at_least=at_least)
+        raftlock.scheduled(name, at_least=at_least, at_most=60)
 
 
 CRON = """
 import raftlock
 
-@raftlock.scheduled("job/cron", at_least=300)
+@raftlock.scheduled("job/cron", at_least=300, at_most=60)
 def job():
     print("ran")
 
@@ -214,14 +255,14 @@ def name(request):
 @pytest.mark.parametrize("wrap", [bare, decorated, functools.partial, method, callable_object, anonymous])
 @pytest.mark.parametrize("work", WORK)
 def test_the_lock_is_held_while_the_work_runs(agent, client, name, wrap, work):
-    job = raftlock.scheduled(name, at_least=0, socket=agent.socket)(wrap(work))
+    job = raftlock.scheduled(name, at_least=0, at_most=60, socket=agent.socket)(wrap(work))
     assert use(job, lambda: client.get(name).held) == [True, True]
     assert not client.get(name).held
 
 
 def test_a_future_keeps_the_lock_until_it_is_done(agent, client, name):
     pending = Future()
-    assert raftlock.scheduled(name, at_least=0, socket=agent.socket)(lambda: pending)() is pending
+    assert raftlock.scheduled(name, at_least=0, at_most=60, socket=agent.socket)(lambda: pending)() is pending
     gc.collect()
     assert client.get(name).held
     pending.set_result(1)
@@ -231,7 +272,7 @@ def test_a_future_keeps_the_lock_until_it_is_done(agent, client, name):
 @pytest.mark.parametrize("wrap", [bare, decorated, functools.partial, method, callable_object])
 def test_a_skipped_job_can_be_awaited_or_iterated(agent, client, name, wrap):
     def call(work):
-        return raftlock.scheduled(name, at_least=0, socket=agent.socket)(wrap(work))(pytest.fail)
+        return raftlock.scheduled(name, at_least=0, at_most=60, socket=agent.socket)(wrap(work))(pytest.fail)
 
     async def main():
         return await call(coroutine), [item async for item in call(async_generator)]
@@ -247,7 +288,7 @@ def test_a_skipped_job_can_be_awaited_or_iterated(agent, client, name, wrap):
 
 def test_a_decorator_may_run_the_coroutine_itself(agent, client, name):
     blocking = functools.wraps(coroutine)(lambda step: asyncio.run(coroutine(step)))
-    job = raftlock.scheduled(name, at_least=300, socket=agent.socket)(blocking)
+    job = raftlock.scheduled(name, at_least=300, at_most=60, socket=agent.socket)(blocking)
     assert job(lambda: client.get(name).held) == [True, True]
     assert job(pytest.fail) == raftlock.SKIPPED
 
@@ -255,7 +296,9 @@ def test_a_decorator_may_run_the_coroutine_itself(agent, client, name):
 @pytest.mark.parametrize("release_on_error", [False, True])
 @pytest.mark.parametrize("work", WORK)
 def test_a_retry_after_an_error(agent, client, name, work, release_on_error):
-    job = raftlock.scheduled(name, at_least=300, socket=agent.socket, release_on_error=release_on_error)(work)
+    job = raftlock.scheduled(
+        name, at_least=300, at_most=60, socket=agent.socket, release_on_error=release_on_error
+    )(work)
     with pytest.raises(ZeroDivisionError):
         use(job, lambda: 1 / 0)
     if release_on_error:
@@ -284,7 +327,10 @@ def lose(monkeypatch):
 def test_a_generator_stops_when_its_lock_is_lost(agent, name, lose, work):
     steps = []
     with pytest.raises(raftlock.LostError):
-        use(raftlock.scheduled(name, at_least=0, socket=agent.socket)(work), lambda: steps.append(lose()))
+        use(
+            raftlock.scheduled(name, at_least=0, at_most=60, socket=agent.socket)(work),
+            lambda: steps.append(lose()),
+        )
     assert len(steps) == 1
 
 
@@ -296,18 +342,20 @@ def test_a_coroutine_is_cancelled_when_its_lock_is_lost(agent, name, lose, wrap)
         pytest.fail("it went on")
 
     with pytest.raises(raftlock.LostError):
-        use(raftlock.scheduled(name, at_least=0, socket=agent.socket)(wrap(work)), lose)
+        use(raftlock.scheduled(name, at_least=0, at_most=60, socket=agent.socket)(wrap(work)), lose)
 
 
 def test_a_coroutine_does_not_begin_after_its_lock_is_lost(agent, name, lose):
-    work = raftlock.scheduled(name, at_least=0, socket=agent.socket)(decorated(coroutine))(pytest.fail)
+    work = raftlock.scheduled(name, at_least=0, at_most=60, socket=agent.socket)(decorated(coroutine))(
+        pytest.fail
+    )
     lose()
     with pytest.raises(raftlock.LostError):
         asyncio.run(work)
 
 
 def test_send_throw_and_return_pass_through_a_generator(agent, name):
-    @raftlock.scheduled(name, at_least=0, socket=agent.socket)
+    @raftlock.scheduled(name, at_least=0, at_most=60, socket=agent.socket)
     def job():
         try:
             yield (yield)
@@ -323,7 +371,7 @@ def test_send_throw_and_return_pass_through_a_generator(agent, name):
 
 @pytest.mark.parametrize("begun", [False, True])
 def test_a_generator_that_is_dropped_releases_the_lock(agent, client, name, begun):
-    steps = raftlock.scheduled(name, at_least=0, socket=agent.socket)(generator)(int)
+    steps = raftlock.scheduled(name, at_least=0, at_most=60, socket=agent.socket)(generator)(int)
     if begun:
         next(steps)
     assert client.get(name).held
@@ -336,5 +384,5 @@ def test_a_generator_that_is_dropped_releases_the_lock(agent, client, name, begu
 )
 def test_a_context_manager_is_refused(agent, client, name, work):
     with pytest.raises(TypeError, match="context manager"):
-        raftlock.scheduled(name, at_least=300, socket=agent.socket)(work)(pytest.fail)
+        raftlock.scheduled(name, at_least=300, at_most=60, socket=agent.socket)(work)(pytest.fail)
     assert not client.get(name).held

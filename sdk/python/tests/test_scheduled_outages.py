@@ -80,5 +80,5 @@ def test_daemon_threads_try_for_one_ttl(own_agent: Agent) -> None:
 
 def test_a_call_that_never_reached_an_agent_leaves_no_threads(tmp_path: Path) -> None:
     with pytest.raises(raftlock.WaitTimeout):
-        raftlock.scheduled("job", at_least=0, timeout=0, socket=tmp_path / "none")(pytest.fail)()
+        raftlock.scheduled("job", at_least=0, at_most=60, timeout=0, socket=tmp_path / "none")(pytest.fail)()
     assert not sessions_at(tmp_path)

@@ -55,6 +55,27 @@ def test_timeouts_without_a_limit(timeout):
         assert c.lock("a", timeout=timeout).valid()
 
 
+@pytest.mark.parametrize(
+    ("least", "timeout", "seconds"), [(60, None, 30), (60, -1, 30), (2, None, 5), (60, 45, 45), (60, 2, 2)]
+)
+def test_a_try_with_a_minimum_time_gives_up(least, timeout, seconds):
+    with story() as c:
+        c.agent.away = True
+        c.agent.break_stream()
+        start = c.world.now
+        with pytest.raises(raftlock.WaitTimeout):
+            c.try_lock("a", hold_at_least=least, timeout=timeout)
+        assert (c.world.now - start) / SECOND == pytest.approx(seconds, abs=0.3)
+
+
+def test_other_tries_wait_for_their_agent():
+    with story() as c:
+        c.agent.away = True
+        c.agent.break_stream()
+        c.world.after(60, lambda: setattr(c.agent, "away", False))
+        assert c.try_lock("a").valid()
+
+
 def test_a_release_without_a_limit_ends_with_the_lease():
     with story() as c:
         held = c.lock("a")

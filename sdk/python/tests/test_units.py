@@ -26,7 +26,7 @@ def first_use(monkeypatch: pytest.MonkeyPatch) -> None:
         ("hold_at_most", lambda c, **time: raftlock.Election(c, "a", **time)),
         ("grace", lambda c, **time: FakeClient(**time)),
         ("grace", lambda c, **time: raftlock.AsyncClient(c._socket, **time)),
-        ("at_least", lambda c, **time: raftlock.scheduled("a", **time)),
+        ("at_least", lambda c, **time: raftlock.scheduled("a", at_most=60, **time)),
         ("at_most", lambda c, **time: raftlock.scheduled("a", at_least=0, **time)),
     ],
 )
@@ -39,5 +39,8 @@ def test_one_warning(option: str, use: Callable[..., Any], caplog: pytest.LogCap
 
 
 def test_the_runs_of_a_job_do_not_repeat_it(agent: Agent, caplog: pytest.LogCaptureFixture) -> None:
-    assert raftlock.scheduled("units/job", at_least=0.0003, socket=agent.socket)(lambda: "ran")() == "ran"
+    assert (
+        raftlock.scheduled("units/job", at_least=0.0003, at_most=60, socket=agent.socket)(lambda: "ran")()
+        == "ran"
+    )
     assert caplog.text.count("Its unit is seconds") == 1

@@ -54,14 +54,14 @@ def test_the_maximum_time_ends_while_the_event_loop_is_stuck(agent, client, capl
         asyncio.run(main())
 
 
-@pytest.mark.parametrize(("at_most", "ttl"), [(None, 10), (4, 10), (3600, 4500), (1e6, 86400)])
+@pytest.mark.parametrize(("at_most", "ttl"), [(4, 10), (3600, 4500), (1e6, 86400)])
 def test_the_ttl_of_a_job_follows_from_its_maximum_time(agent, client, at_most, ttl):
     job = raftlock.scheduled("work/ttl", at_least=0, at_most=at_most, socket=agent.socket)
     assert job(lambda: raftlock.current_lock()._session.core.wanted_ttl)() == ttl * 1_000_000_000
 
 
 def test_a_generator_has_its_lock_and_its_caller_has_none(agent, client):
-    @raftlock.scheduled("work/current", at_least=0, socket=agent.socket)
+    @raftlock.scheduled("work/current", at_least=0, at_most=60, socket=agent.socket)
     def job():
         yield raftlock.current_lock().token
 

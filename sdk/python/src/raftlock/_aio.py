@@ -27,7 +27,7 @@ from raftlock._several import distinct_names
 from raftlock._socket import socket_path
 from raftlock._terms import Terms, make_options, make_terms
 from raftlock._threads import clean_up, in_thread, pool_for, to_its_end
-from raftlock._timeouts import ONE_TRY
+from raftlock._timeouts import ONE_TRY, try_limit
 from raftlock._watch import Change
 from raftlock._work import DEFAULT_GRACE
 
@@ -99,6 +99,7 @@ class AsyncClient:
     ) -> Acquiring[AsyncLock]:
         """Take the lock if it is free, else raise HeldError. Await it or use `async with`."""
         terms = make_terms(shared, permits, hold_at_least, hold_at_most)
+        timeout = try_limit(timeout, hold_at_least)
         return Acquiring(
             self._acquire(name, True, ttl, timeout, priority, metadata, terms, reentrant, calling_task())
         )

@@ -41,7 +41,7 @@ from raftlock._rpc import RpcError, call_once
 from raftlock._rpc_errors import call_error, socket_denied, why_unreachable
 from raftlock._socket import checked_path, socket_path
 from raftlock._terms import make_terms
-from raftlock._timeouts import ONE_TRY, end_time, time_left, time_limit
+from raftlock._timeouts import ONE_TRY, end_time, time_left, time_limit, try_limit
 from raftlock._trace import current_metadata
 from raftlock._watch import Change, Wait, follow
 
@@ -89,7 +89,8 @@ class Calls:
         wait: how many seconds to wait in the queue at most. With a wait, a TTL below one second
         is raised to one second.
 
-        timeout: how long to wait for an agent and a leader, beyond `wait`.
+        timeout: how long to wait for an agent and a leader, beyond `wait`. Without a wait, None is as
+        in try_lock.
 
         Raises HeldError if another acquire holds the lock, RevokedError, WaitTimeout, and the other
         errors of lock. If `applied` is "unknown", the lock may be held until its TTL ends. To find out,
@@ -120,7 +121,7 @@ class Calls:
             return acquire if terms is None else plain_pb2.TakeRequest(acquire=acquire, terms=terms)
 
         method = "Acquire" if terms is None else "Take"
-        end = end_time(timeout) + wait
+        end = end_time(timeout if wait else try_limit(timeout, hold_at_least)) + wait
         self._await_releases(name, owner, end)
         return self._plain("acquire", method, name, request, end)
 

@@ -12,6 +12,7 @@ import threading
 import weakref
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterator
 from datetime import timedelta
+from types import EllipsisType
 from typing import Any, NoReturn, ParamSpec, Protocol, TypeVar, overload
 
 from raftlock._aio import AsyncClient
@@ -20,7 +21,7 @@ from raftlock._checks import check_flags, check_name
 from raftlock._client import DEFAULT_TTL, Client
 from raftlock._clock import SECOND, to_seconds
 from raftlock._core.ttls import TTL_MAX
-from raftlock._deferred import is_async, is_deferred, is_instance, may_defer
+from raftlock._deferred import _layers, is_async, is_deferred, is_instance, may_defer
 from raftlock._errors import HeldError, InvalidError, LostError, RaftLockError
 from raftlock._lock import Lock
 from raftlock._log import log
@@ -35,6 +36,10 @@ R = TypeVar("R")
 
 SKIPPED = "skipped"
 """What a call of a scheduled job returns if the job was not run, because another host has it."""
+
+_TIMEOUT_WITHOUT_MINIMUM = 10.0  # seconds
+# One method each of the task classes of Celery, huey, Dramatiq, Taskiq and Procrastinate.
+_TASK_METHODS = ("apply_async", "call_local", "send_with_options", "kiq", "defer_async")
 
 
 class _Decorator(Protocol):
@@ -53,8 +58,8 @@ def scheduled(
     name: str,
     *,
     at_least: float | timedelta,
-    at_most: float | timedelta | None = None,
-    timeout: float | timedelta | None = 10.0,
+    at_most: float | timedelta,
+    timeout: float | timedelta | EllipsisType | None = ...,
     socket: str | os.PathLike[str] | None = None,
     release_on_error: bool = False,
 ) -> _Decorator:
@@ -67,9 +72,15 @@ def scheduled(
         if report() == raftlock.SKIPPED:
             print("another host has it")
 
-    It works with everything that calls a function at a certain time, such as APScheduler, Celery beat
-    or cron. If another host has the job, the call returns SKIPPED at once. Otherwise it returns what
-    the job returns, or raises what the job raises.
+    If another host has the job, the call returns SKIPPED at once. Otherwise it returns what the job
+    returns, or raises what the job raises.
+
+    Give each job its own thread or worker, as the recipes in docs/schedulers.md do. A call that has waited
+    behind another job for longer than at_least repeats the run.
+
+    Put this decorator below the scheduler's, which would otherwise call the job without the lock. A task
+    object, such as Celery's or huey's, raises TypeError. APScheduler's and schedule's decorators return the
+    function itself, so there the wrong order goes unnoticed.
 
     Schedule the job by the clock, as with a crontab. An interval counts from each process's start, so
     every host would run the job. Put the whole job into the function: its caller runs on every host.
@@ -88,13 +99,13 @@ def scheduled(
 
     at_most: the job's maximum time, after which it loses the lock, so that a job that hangs does not block
     all later runs. current_lock().extend gives it more time. The lock's TTL is a quarter longer than at_most
-    (10 s to 24 h), so the lock outlasts an outage, and stays taken for that long if the host dies. Without
-    at_most the TTL is 10 s, and a longer outage lets another host run the job beside this one. If the job
-    ends during an outage, its lock is released afterwards, provided that this process still runs.
+    (10 s to 24 h), so the lock outlasts an outage, and stays taken for that long if the host dies. If the
+    job ends during an outage, its lock is released afterwards, provided that this process still runs.
 
     timeout: how long to wait for an agent and a leader. After that, the call raises a
-    TimeoutError, and the job does not run. Other errors are those of Client.try_lock. Keep it at half of
-    at_least or less, or a host that has waited can repeat the job.
+    TimeoutError, and the job does not run. The default is half of at_least, but at least 5 s, so that a
+    host that has waited does not repeat the job. With at_least=0 it is 10 s. None, and the other errors,
+    are as in Client.try_lock.
 
     socket: as for Client.
 
@@ -111,16 +122,22 @@ def scheduled(
     check_flags(release_on_error=release_on_error)
     if not 0 <= to_seconds("at_least", at_least) <= HOLD_AT_LEAST_MAX:
         raise InvalidError(f"at_least must be 0 to {HOLD_AT_LEAST_MAX} seconds, got {at_least!r}")
-    time_limit(timeout)
-    ttl = DEFAULT_TTL
-    if at_most is not None:  # a session survives an outage of four fifths of its TTL
-        ttl = max(ttl, min(maximum_nanos("at_most", at_most) * 5 / 4, TTL_MAX) / SECOND)
-        warn_if_tiny("at_most", to_seconds("at_most", at_most))
+    if timeout is ...:
+        timeout = None if at_least else _TIMEOUT_WITHOUT_MINIMUM  # try_lock derives it from at_least
+    limit = time_limit(timeout)
+    # A session survives an outage of four fifths of its TTL.
+    ttl = max(DEFAULT_TTL, min(maximum_nanos("at_most", at_most) * 5 / 4, TTL_MAX) / SECOND)
+    warn_if_tiny("at_most", to_seconds("at_most", at_most))
     warn_if_tiny("at_least", to_seconds("at_least", at_least))
 
     def decorate(job: Callable[..., Any]) -> Callable[..., Any]:
         if not callable(job):
             raise TypeError(f"scheduled: the job must be callable, got {job!r}")
+        if _is_task(job):
+            raise TypeError(
+                f"scheduled: the job {name!r} is a scheduler's task, which workers would run without the"
+                " lock; put @raftlock.scheduled below the task's decorator"
+            )
         skipped = _NoWork(SKIPPED) if may_defer(job) else SKIPPED
 
         @functools.wraps(job)
@@ -129,9 +146,7 @@ def scheduled(
                 client = unless_granted.enter_context(Client(socket, ttl=ttl))
                 _release_after_outage(client)
                 try:
-                    held = client.try_lock(
-                        name, hold_at_least=at_least, hold_at_most=at_most, timeout=timeout
-                    )
+                    held = client.try_lock(name, hold_at_least=at_least, hold_at_most=at_most, timeout=limit)
                 except HeldError as err:
                     log.info("job %r is skipped: %s", name, err)
                     return skipped
@@ -152,7 +167,7 @@ def scheduled(
                 _release_after_outage(client._client)
                 try:
                     held = await client.try_lock(
-                        name, hold_at_least=at_least, hold_at_most=at_most, timeout=timeout
+                        name, hold_at_least=at_least, hold_at_most=at_most, timeout=limit
                     )
                 except HeldError as err:
                     log.info("job %r is skipped: %s", name, err)
@@ -166,6 +181,14 @@ def scheduled(
         return call_async if is_async(job) else call
 
     return decorate
+
+
+def _is_task(job: Callable[..., Any]) -> bool:
+    """Whether this is a scheduler's task object, or a decorator around one."""
+    # Ask the class, because a mock has every attribute. Unlike type, __class__ sees through Celery's proxies.
+    return any(
+        hasattr(layer.__class__, method) for layer in _layers(job, unwrap=True) for method in _TASK_METHODS
+    )
 
 
 def _release_after_outage(client: Client) -> None:

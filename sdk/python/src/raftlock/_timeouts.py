@@ -13,6 +13,8 @@ from raftlock._errors import InvalidError
 # The minimum time, in seconds, that a call waits for a connected agent's first answer. It lets a call with
 # timeout=0 still take a free lock.
 ONE_TRY = 1.0
+# The shortest time, in seconds, after which try_limit ends a try. It covers a failover.
+_TRY_LIMIT_MIN = 5.0
 
 
 def time_limit(timeout: float | timedelta | None) -> float | None:
@@ -31,6 +33,17 @@ def time_limit(timeout: float | timedelta | None) -> float | None:
     if limit != limit:
         raise InvalidError("timeout must be a number of seconds, got NaN")
     return 0.0 if limit < 0 else None
+
+
+def try_limit(timeout: float | timedelta | None, hold_at_least: float | timedelta) -> float | None:
+    """Interpret the timeout of a try. With a minimum time, no limit means half of that time.
+
+    A try that waited longer for its agent could get the lock after another host's run, and repeat the job.
+    """
+    limit = time_limit(timeout)
+    if limit is None and hold_at_least:
+        return max(to_seconds("hold_at_least", hold_at_least) / 2, _TRY_LIMIT_MIN)
+    return limit
 
 
 def is_timeout(timeout: float | timedelta | None) -> bool:
