@@ -15,9 +15,12 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
+import celery
+import huey
 import pytest
 from test_recipes import CELERY_CONFIG, ROOT, eventually
 
+import raftlock
 from raftlock.testing import Agent
 
 APPLICATION = """
@@ -61,7 +64,15 @@ async def plan(token):
         raise errors.pop()
     await working_plan(token)
 """
-CELERY = "-m celery --app service worker --beat --concurrency 1 --loglevel INFO"
+SLOW_JOB = """
+@raftlock.scheduled("backup", at_least=10, at_most=600)
+def backup():
+    threading.Event().wait(15)
+    print("the backup is done")
+
+schedule.every().minute.at(":00").do(in_thread, backup)
+"""
+CELERY = "-m celery --app service worker --beat --queues report --concurrency 1 --loglevel INFO"
 
 
 def recipe(test: str, *changes: tuple[str, str]) -> str:
@@ -135,13 +146,13 @@ def apscheduler_waits_for_its_agent(site: Site) -> None:
     site.disconnect("a")
     site.start("b", service)
     site.await_runs(2)
-    time.sleep(6)  # past the minimum time, and within the default timeout
+    time.sleep(6)  # past the minimum time
     site.connect("a")
     assert_once_per_period(site.await_runs(3), 20)
 
 
 def apscheduler_with_an_interval(site: Site) -> None:
-    interval = (r"CronTrigger\(.*?\)", '"interval", seconds=20')
+    interval = ("report, trigger,", 'report, "interval", seconds=20,')
     service = recipe("test_apscheduler", interval, ("AT_LEAST = 10", "AT_LEAST = 18"))
     for host, offset in ("a", 0), ("b", 10):  # however long the imports take
         wait = f"import time; time.sleep(({offset} - time.time()) % 20)\n"
@@ -172,6 +183,46 @@ def apscheduler_is_paused(site: Site) -> None:
     time.sleep(12)  # the minimum time passes
     paused.send_signal(signal.SIGCONT)
     assert_once_per_period(site.await_runs(3), 20)
+
+
+def apscheduler_has_busy_threads(site: Site) -> None:
+    """Other jobs take all threads of the default executor."""
+    others = (
+        "import time\nfor _ in range(10): scheduler.add_job(time.sleep, args=[600], misfire_grace_time=60)\n"
+    )
+    service = recipe("test_apscheduler", (r"scheduler\.start", others + r"\g<0>"))
+    for host in "ab":
+        site.start(host, service)
+    assert_once_per_period(site.await_runs(2), 20)
+
+
+def schedule_has_a_slow_job(site: Site) -> None:
+    """Another job is due first, and outlasts the minimum time. SIGTERM waits for it."""
+    service = recipe(
+        "schedule_has_a_slow_job", ("at_least=30", "at_least=10"), ("schedule.every", SLOW_JOB + r"\g<0>")
+    )
+    time.sleep(20 if time.time() % 60 > 40 else 0)  # so that both begin in the same minute
+    hosts = [site.start(host, service) for host in "ab"]
+    site.await_runs(1)
+    time.sleep(3)
+    for host in hosts:
+        host.terminate()
+    assert [host.wait(120) for host in hosts] == [0, 0]
+    assert len(site.await_runs(1)) == 1
+    logs = "".join(log.read_text() for log in site.directory.glob("*/log"))
+    assert logs == "the backup is done\n"
+    assert not site.agent.client().get("backup").held
+
+
+def huey_starts_at_different_times(site: Site) -> None:
+    """A consumer checks the time when it starts."""
+    service = recipe(
+        "huey_starts_at_different_times", ("RedisHuey", "SqliteHuey"), ('minute="0"', 'minute="*"')
+    )
+    for host in "ab":
+        site.start(host, service, "-m huey.bin.huey_consumer service.huey --graceful-signal TERM")
+        site.await_log(host, " executed in ")
+    assert len(site.await_runs(1)) == 1
 
 
 def celery_starts_at_different_times(site: Site) -> None:
@@ -224,12 +275,30 @@ def gunicorn_preloads_with_gevent(site: Site) -> None:
     site.await_runs(2)
 
 
+@pytest.mark.parametrize(
+    "decorator",
+    [
+        celery.Celery().task,
+        celery.shared_task,
+        huey.MemoryHuey().task(),
+        huey.MemoryHuey().periodic_task(huey.crontab()),
+    ],
+)
+def test_a_task_is_refused(decorator: Callable[..., Callable[..., object]]) -> None:
+    task = decorator(shortest_gap)
+    with pytest.raises(TypeError, match="below the task's decorator"):
+        raftlock.scheduled("report", at_least=10, at_most=60)(task)
+
+
 Scenario = Callable[[Site], None]
 SCENARIOS = [
     apscheduler_waits_for_its_agent,
     apscheduler_with_an_interval,
     apscheduler_in_other_time_zones,
     apscheduler_is_paused,
+    apscheduler_has_busy_threads,
+    schedule_has_a_slow_job,
+    huey_starts_at_different_times,
     celery_starts_at_different_times,
     celery_is_down_when_a_run_is_due,
     uvicorn_pauses_longer_than_a_step_may_take,

@@ -144,9 +144,13 @@ def beside_other_jobs(site: Site, broker: subprocess.Popen[bytes]) -> None:
     """One beat hangs when the first run is due, and the broker when the second is."""
     site.application = APPLICATION
     service = recipe("test_celery", (r"app = celery.*\n", r"\g<0>" + OTHER_JOBS))
-    command = "-m celery --app service worker --concurrency 3 --loglevel INFO --hostname worker"
-    worker = site.start("worker", service, command)
-    site.await_log("worker", " ready.")
+    command = "-m celery --app service worker --concurrency 2 --loglevel INFO"
+    queues = "celery", "report"
+    workers = [
+        site.start(queue, service, f"{command} --hostname {queue} --queues {queue}") for queue in queues
+    ]
+    for queue in queues:
+        site.await_log(queue, " ready.")
     beats = [site.start(host, service, "-m celery --app service beat --loglevel INFO") for host in "ab"]
     for host in "ab":
         site.await_log(host, "beat: Starting")
@@ -161,7 +165,7 @@ def beside_other_jobs(site: Site, broker: subprocess.Popen[bytes]) -> None:
     assert runs[:2] == [with_job, others]
     # Beat sends one task late again: the one whose sending has hung. That can be the job.
     assert runs[2] in (with_job, others)
-    assert worker.poll() is None
+    assert [worker.poll() for worker in workers] == [None, None]
 
 
 def redis(site: Site) -> None:

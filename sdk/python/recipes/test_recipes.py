@@ -145,7 +145,7 @@ def test_celery(hosts):
     # This story needs many tries, and a crontab has only one a minute. test_adapted.py runs the crontab.
     hosts.recipe = hosts.recipe.replace('crontab(minute="*")', "10").replace("seconds=30", "seconds=9")
     hosts.recipe = hosts.recipe.replace(', "kwargs": {"only_if_due": True}', "")
-    hosts.start("-m", "celery", "--app", "service", "worker", "--beat")
+    hosts.start("-m", "celery", "--app", "service", "worker", "--beat", "--queues", "report")
     check_scheduled_job(hosts)
 
 
