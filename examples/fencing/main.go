@@ -131,9 +131,9 @@ func story(ctx context.Context, withoutGuard bool) error {
 	store := &reportStore{}
 	var handler http.Handler = store
 	if !withoutGuard {
-		// The guard checks the token of each write before the store sees it. guard.Open
-		// would also remember the tokens after a restart.
-		handler = httpguard.Handler(guard.New(), httpguard.Always(lockName), store)
+		// The guard checks the token of each write before the store sees it. This store ends
+		// with the process. For one that outlasts it, use guard.Open.
+		handler = httpguard.Handler(guard.InMemory(), httpguard.Always(lockName), store)
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

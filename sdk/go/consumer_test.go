@@ -41,7 +41,7 @@ import (
 )
 
 func main() {
-	g := guard.New()
+	g := guard.InMemory()
 	if err := g.Check("report", 1); err != nil {
 		panic(err)
 	}

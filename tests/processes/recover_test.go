@@ -66,7 +66,7 @@ func TestMajorityIsLost(t *testing.T) {
 	if out := last.administers(75, nil, "recover", "--yes"); !strings.Contains(out, "this cluster works") {
 		t.Errorf("a cluster that works is recovered: %s", out)
 	}
-	store := guard.New()
+	store := guard.InMemory()
 	stale := last.plainly("reports", "first")
 	must(t, store.Check("reports", stale))
 	last.types(t, "release", "reports", "--owner", "first", "--token", strconv.FormatUint(stale, 10)).exits(0)

@@ -23,7 +23,7 @@ func newStore(t testing.TB, socket string) *store {
 	t.Helper()
 	l, err := net.Listen("unix", socket)
 	must(t, err)
-	r := &store{guard: guard.New()}
+	r := &store{guard: guard.InMemory()}
 	var all sync.WaitGroup
 	all.Go(func() {
 		for {

@@ -8,7 +8,7 @@ import (
 )
 
 func BenchmarkCheckSeen(b *testing.B) {
-	g := New()
+	g := InMemory()
 	for b.Loop() {
 		if err := g.Check("a", 7); err != nil {
 			b.Fatal(err)

@@ -37,9 +37,8 @@
 // accepted and its holder may write. So use Do, or call Check where nobody else can
 // write in between: under a mutex of the resource, or in the transaction that writes.
 //
-// A guard in memory (New) forgets everything when its process ends. After a restart it
-// may accept an old token until it has seen the next one. The same happens if the file
-// is deleted or replaced by an old copy.
+// If the file is deleted or replaced by an old copy, the guard may accept an old token until it has
+// seen the next one. So may a guard from InMemory after a restart.
 //
 // # The file
 //

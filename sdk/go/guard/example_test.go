@@ -87,7 +87,7 @@ func Example_sql() {
 }
 
 func ExampleGuard_Check() {
-	g := guard.New()
+	g := guard.InMemory()
 	fmt.Println(g.Check("printer", 33))
 	fmt.Println(g.Check("printer", 34))
 	err := g.Check("printer", 33)

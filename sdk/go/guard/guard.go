@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
+	"time"
 )
 
 // These are the errors with which a guard can fail; compare with errors.Is.
@@ -47,17 +49,19 @@ func (e *StaleError) Unwrap() error { return ErrStale }
 
 const (
 	resourceBytesMax = 1024
+	// slowWrite is how long a write runs before it is logged.
+	slowWrite = 10 * time.Second
 	// DefaultMaxResources is the limit if WithMaxResources is not used.
 	DefaultMaxResources = 1_000_000
 )
 
-// Option changes a default of New or Open.
+// Option changes a default of Open or InMemory.
 type Option func(*Guard)
 
 // WithMaxResources sets how many resources are remembered at most, which limits memory
 // and the file's size. A file with more resources can still be opened, but new resources are
 // refused. If n is negative, Open fails with ErrInvalid, and so does every check of a guard from
-// New.
+// InMemory.
 func WithMaxResources(n int) Option { return func(g *Guard) { g.maxResources = n } }
 
 // turn is a mutex for one resource. Waiting for it can be cancelled.
@@ -91,9 +95,9 @@ type Guard struct {
 	err         error         // why nothing more can be written
 }
 
-// New returns a guard that keeps the tokens in memory only. They are forgotten when the
-// process ends.
-func New(opts ...Option) *Guard {
+// InMemory returns a guard that forgets its tokens when the process ends. It suits tests, and
+// resources that end with the process. For all others, use Open.
+func InMemory(opts ...Option) *Guard {
 	g := &Guard{maxResources: DefaultMaxResources, highest: map[string]uint64{}, turns: map[string]*turn{}}
 	g.changed.L = &g.mu
 	for _, o := range opts {
@@ -110,20 +114,31 @@ func New(opts ...Option) *Guard {
 // Do of the same resource is running. Errors: ErrStale, ErrInvalid, ErrFull, ErrClosed,
 // ErrFailed. Repeating is safe.
 func (g *Guard) Check(resource string, token uint64) error {
-	return g.do(context.Background(), resource, token, func(context.Context) error { return nil })
+	return g.do(context.Background(), resource, token, func(string) error { return nil })
 }
 
 // Do checks the token and, if it is accepted, runs write. Until write has returned, no
 // other token of this resource is checked, so writes happen in the order of their tokens.
 // If another write of this resource is running, Do waits for it until ctx ends.
 //
-// Do returns ctx's error if the wait was too long, the errors of Check, or what write
-// returned. If write fails, the token stays accepted. Danger: if write calls Check or Do
-// for the same resource, it blocks for ever.
+// The context of write has the values of ctx, but neither its deadline nor its cancellation: a
+// store can still apply a cancelled write, after the next holder's. So a write that hangs blocks its
+// resource, as does one that calls Check or Do for it. After 10 s, that is logged to slog.Default().
+//
+// Do returns ctx's error if it ended before the write's turn, the errors of Check, or what write
+// returned. If write fails, the token stays accepted.
 func (g *Guard) Do(ctx context.Context, resource string, token uint64, write func(context.Context) error) error {
 	g.countWrites(1)
 	defer g.countWrites(-1)
-	return g.do(ctx, resource, token, write)
+	return g.do(ctx, resource, token, func(resource string) error {
+		ctx := context.WithoutCancel(ctx)
+		slow := time.AfterFunc(slowWrite, func() {
+			slog.WarnContext(ctx, "a guarded write still runs, and blocks all other writes to its resource",
+				"resource", resource, "token", token, "after", slowWrite)
+		})
+		defer slow.Stop()
+		return write(ctx)
+	})
 }
 
 // countWrites adds n to the number of running calls of Do. If the guard was closed meanwhile, the
@@ -144,7 +159,8 @@ func (g *Guard) releaseFile() error {
 	return g.log.close()
 }
 
-func (g *Guard) do(ctx context.Context, resource string, token uint64, write func(context.Context) error) error {
+// do calls write in the resource's turn, with the guard's own copy of the name.
+func (g *Guard) do(ctx context.Context, resource string, token uint64, write func(resource string) error) error {
 	if token == 0 {
 		return fmt.Errorf("check %q: %w: the token must be at least 1, got 0", resource, ErrInvalid)
 	}
@@ -156,7 +172,7 @@ func (g *Guard) do(ctx context.Context, resource string, token uint64, write fun
 	if err := g.accept(record{t.resource, token}); err != nil {
 		return fmt.Errorf("check %q: %w", resource, err)
 	}
-	return write(ctx)
+	return write(t.resource)
 }
 
 // Highest returns the highest token that was seen for the resource, or 0 if there was
@@ -213,6 +229,9 @@ func (g *Guard) Close() error {
 func (g *Guard) takeTurn(ctx context.Context, resource string) (*turn, error) {
 	if len(resource) == 0 || len(resource) > resourceBytesMax {
 		return nil, fmt.Errorf("%w: the resource name must have 1 to %d bytes, got %d", ErrInvalid, resourceBytesMax, len(resource))
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
 	}
 	g.mu.Lock()
 	t := g.turns[resource]

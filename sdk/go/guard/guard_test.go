@@ -17,7 +17,7 @@ import (
 
 // guards runs a test with both kinds of guard. They must accept and refuse the same.
 func guards(t *testing.T, test func(t *testing.T, g *Guard), opts ...Option) {
-	t.Run("memory", func(t *testing.T) { test(t, New(opts...)) })
+	t.Run("memory", func(t *testing.T) { test(t, InMemory(opts...)) })
 	t.Run("file", func(t *testing.T) {
 		g, err := Open(filepath.Join(t.TempDir(), "tokens"), opts...)
 		if err != nil {
@@ -153,7 +153,7 @@ func TestCloseDuringAWrite(t *testing.T) {
 // lower one. Other resources need not wait.
 func TestDoKeepsOthersOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := New()
+		g := InMemory()
 		writing, finish := make(chan struct{}), make(chan struct{})
 		go func() {
 			err := g.Do(t.Context(), "a", 5, func(context.Context) error {
@@ -201,7 +201,7 @@ func TestDoKeepsOthersOut(t *testing.T) {
 }
 
 func TestDoTellsWhatWriteTold(t *testing.T) {
-	g := New()
+	g := InMemory()
 	broken := errors.New("broken")
 	if err := g.Do(t.Context(), "a", 5, func(context.Context) error { return broken }); err != broken {
 		t.Errorf("%v", err)
@@ -358,7 +358,7 @@ func TestWhatIsNoGuardsFileIsRefused(t *testing.T) {
 func TestNegativeLimitIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	_, err := Open(filepath.Join(dir, "tokens"), WithMaxResources(-1))
-	for _, err := range []error{err, New(WithMaxResources(-1)).Check("a", 1)} {
+	for _, err := range []error{err, InMemory(WithMaxResources(-1)).Check("a", 1)} {
 		if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "WithMaxResources: the number must not be negative, got -1") {
 			t.Errorf("got %v", err)
 		}

@@ -12,7 +12,7 @@ import (
 // the file until Close, or until this process exits. Open follows symbolic links. Errors:
 // ErrInvalid, ErrInUse, ErrCorrupt, and those of the file system. Each error names the path.
 func Open(path string, opts ...Option) (*Guard, error) {
-	if err := New(opts...).err; err != nil {
+	if err := InMemory(opts...).err; err != nil {
 		return nil, fmt.Errorf("open guard %s: %w", path, err)
 	}
 	real, err := resolveLinks(path)
@@ -54,7 +54,7 @@ func openIn(d disk, name string, newSalt func() [8]byte, rewriteMin int, opts ..
 	if err != nil {
 		return nil, err
 	}
-	g := New(opts...)
+	g := InMemory(opts...)
 	g.log, g.batchNumber, g.highest = log, 1, c.highest
 	return g, nil
 }

@@ -34,7 +34,7 @@ func TestNamesAreCopied(t *testing.T) {
 func TestTurnOutlivesItsFirstCallersName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var m reused.Memory
-		g, finish := New(), make(chan struct{})
+		g, finish := InMemory(), make(chan struct{})
 		defer close(finish)
 		write := func(context.Context) error { <-finish; return nil }
 		_ = g.Do(t.Context(), m.String("order"), 1, func(context.Context) error {

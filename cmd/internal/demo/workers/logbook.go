@@ -56,5 +56,5 @@ func serveLogbook(socket string, board *show.Board) (*http.Server, net.Listener,
 	if err != nil {
 		return nil, nil, err
 	}
-	return &http.Server{Handler: &logbook{tokens: guard.New(), board: board}, ReadTimeout: writeTimeout, WriteTimeout: writeTimeout}, l, nil
+	return &http.Server{Handler: &logbook{tokens: guard.InMemory(), board: board}, ReadTimeout: writeTimeout, WriteTimeout: writeTimeout}, l, nil
 }

@@ -24,7 +24,8 @@
 // # One at a time
 //
 // While the handler of a unary call runs, all other calls for the same resource wait. So no call
-// with an older token can come in between.
+// with an older token can come in between. The handler's context has no deadline, and does not end
+// when the caller leaves (see guard.Guard.Do). A handler that runs for 10 s is logged.
 //
 // A stream does not block other calls, because it can last for hours. Each message that the handler
 // receives is checked, and the first stale one ends the stream. But the handler may still be

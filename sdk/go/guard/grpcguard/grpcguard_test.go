@@ -80,7 +80,7 @@ func serve(t *testing.T, g *guard.Guard) (*store, testpb.TestServiceClient) {
 func payload(resource string) *testpb.Payload { return &testpb.Payload{Body: []byte(resource)} }
 
 func TestUnary(t *testing.T) {
-	g := guard.New()
+	g := guard.InMemory()
 	s, client := serve(t, g)
 	with := func(tokens ...string) context.Context {
 		md := metadata.MD{grpcguard.Key: tokens}
@@ -128,7 +128,7 @@ func TestUnary(t *testing.T) {
 
 // A stream goes on until a newer holder has come.
 func TestStream(t *testing.T) {
-	g := guard.New()
+	g := guard.InMemory()
 	s, client := serve(t, g)
 	stream, err := client.FullDuplexCall(grpcguard.WithToken(t.Context(), 7))
 	if err != nil {
@@ -151,5 +151,21 @@ func TestStream(t *testing.T) {
 	}
 	if err := write(); status.Code(err) != codes.FailedPrecondition || s.writes != 2 {
 		t.Errorf("after a newer holder: %v, %d writes", err, s.writes)
+	}
+}
+
+func TestAHandlerOutlastsItsCaller(t *testing.T) {
+	ctx, leave := context.WithCancel(metadata.NewIncomingContext(t.Context(), metadata.Pairs(grpcguard.Key, "7")))
+	defer leave()
+	request := &testpb.SimpleRequest{Payload: payload("a")}
+	_, err := grpcguard.Unary(guard.InMemory(), resource)(ctx, request, &grpc.UnaryServerInfo{}, func(ctx context.Context, _ any) (any, error) {
+		leave()
+		if len(metadata.ValueFromIncomingContext(ctx, grpcguard.Key)) != 1 {
+			t.Error("the handler's context has no metadata")
+		}
+		return request, ctx.Err()
+	})
+	if err != nil {
+		t.Error(err)
 	}
 }

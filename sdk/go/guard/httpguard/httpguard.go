@@ -21,7 +21,15 @@
 //
 // While the handler runs, all other requests for the same resource wait. So no request with an
 // older token can come in between. Set http.Server.ReadTimeout, because a slow client blocks the
-// others while the handler reads its body.
+// others while the handler reads its body. A handler that runs for 10 s is logged.
+//
+// The handler's context has no deadline, and does not end when the caller leaves: a store can still
+// apply a cancelled write, after the next holder's. It does end with the caller once the request's
+// body has broken off, or the handler streams its answer.
+//
+// http.TimeoutHandler belongs outside the guard, like all middleware that returns before its handler:
+//
+//	http.TimeoutHandler(httpguard.Handler(tokens, resource, write), time.Minute, "")
 //
 // # What it does not promise
 //
@@ -35,6 +43,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"reflect"
 	"strconv"
 	"strings"
 
@@ -57,7 +66,12 @@ func Always(resource string) func(*http.Request) string {
 // names what a request writes to. Use one resource for one lock: tokens of different locks cannot
 // be compared. Take the name from client input only if that same input decides where next writes.
 // Otherwise a client can bypass the check.
+//
+// Handler panics if next is an http.TimeoutHandler.
 func Handler(g *guard.Guard, resource func(*http.Request) string, next http.Handler) http.Handler {
+	if reflect.TypeOf(next) == reflect.TypeOf(http.TimeoutHandler(nil, 0, "")) {
+		panic("httpguard: put http.TimeoutHandler outside the guard: inside, it lets the next write begin while its handler still runs")
+	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		sent := r.Header.Values(Header)
 		if len(sent) == 0 {
@@ -69,8 +83,8 @@ func Handler(g *guard.Guard, resource func(*http.Request) string, next http.Hand
 			http.Error(w, fmt.Sprintf("the header %s must have one number, got %.40q", Header, strings.Join(sent, ", ")), http.StatusBadRequest)
 			return
 		}
-		err = g.Do(r.Context(), resource(r), token, func(context.Context) error {
-			next.ServeHTTP(w, r)
+		err = g.Do(r.Context(), resource(r), token, func(ctx context.Context) error {
+			serveAdmitted(ctx, next, w, r)
 			return nil
 		})
 		if err != nil {

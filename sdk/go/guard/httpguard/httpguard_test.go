@@ -14,7 +14,7 @@ import (
 )
 
 func TestHandler(t *testing.T) {
-	g := guard.New()
+	g := guard.InMemory()
 	written := ""
 	mux := http.NewServeMux()
 	mux.Handle("PUT /{name}", httpguard.Handler(g, func(r *http.Request) string { return r.PathValue("name") },
@@ -70,7 +70,7 @@ func TestHandler(t *testing.T) {
 
 // The client whose lock was lost sends its write late, and is refused.
 func Example() {
-	tokens := guard.New() // guard.Open also remembers the tokens after a restart
+	tokens := guard.InMemory() // a service uses guard.Open, which remembers the tokens after a restart
 	write := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		text, _ := io.ReadAll(r.Body)
 		fmt.Printf("the report is now %q\n", text)

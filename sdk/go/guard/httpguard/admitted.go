@@ -1,0 +1,88 @@
+package httpguard
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+)
+
+// bufferedBytesMax is about how much of an answer net/http holds back. More goes out without a Flush.
+const bufferedBytesMax = 4 << 10
+
+// serveAdmitted calls next with ctx, which does not end with the caller. It passes the caller's
+// departure on only after the body has broken off, or the answer has become a stream.
+func serveAdmitted(ctx context.Context, next http.Handler, w http.ResponseWriter, r *http.Request) {
+	// This also gives ctx a Done channel. Without one, httputil.ReverseProxy watches the connection.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	caller := r.Context()
+	endWithCaller := sync.OnceFunc(func() {
+		stop := context.AfterFunc(caller, cancel)
+		context.AfterFunc(ctx, func() { stop() })
+	})
+	admitted := r.WithContext(ctx)
+	if r.Body != nil && r.Body != http.NoBody {
+		admitted.Body = &body{r.Body, endWithCaller}
+	}
+	// In the original request, the server looks for uploaded files to delete, and middleware for the route.
+	defer func() { r.MultipartForm, r.Pattern = admitted.MultipartForm, admitted.Pattern }()
+	next.ServeHTTP(&answer{ResponseWriter: w, ctx: ctx, onStream: endWithCaller}, admitted)
+}
+
+// body reports that a request was only half sent.
+type body struct {
+	io.ReadCloser
+	onBreak func()
+}
+
+func (b *body) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, http.ErrBodyReadAfterClose) {
+		b.onBreak()
+	}
+	return n, err
+}
+
+// answer reports that a handler sends its answer while it still runs.
+type answer struct {
+	http.ResponseWriter
+	ctx      context.Context // the handler's
+	onStream func()
+	written  int
+}
+
+func (a *answer) Write(p []byte) (int, error) {
+	if a.written += len(p); a.written > bufferedBytesMax {
+		a.onStream()
+	}
+	return a.ResponseWriter.Write(p)
+}
+
+// Flush implements http.Flusher.
+func (a *answer) Flush() { _ = a.FlushError() }
+
+// FlushError is what http.ResponseController calls to flush.
+func (a *answer) FlushError() error {
+	a.onStream()
+	return http.NewResponseController(a.ResponseWriter).Flush()
+}
+
+// Hijack implements http.Hijacker.
+func (a *answer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	a.onStream()
+	return http.NewResponseController(a.ResponseWriter).Hijack()
+}
+
+// CloseNotify reports the end of the handler's context. Gin's streams panic without this method.
+func (a *answer) CloseNotify() <-chan bool {
+	closed := make(chan bool, 1)
+	context.AfterFunc(a.ctx, func() { closed <- true })
+	return closed
+}
+
+// Unwrap lets http.ResponseController reach the server's writer.
+func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
