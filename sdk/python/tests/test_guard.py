@@ -2,6 +2,7 @@
 
 import asyncio
 import contextvars
+import os
 import sqlite3
 import threading
 
@@ -9,11 +10,16 @@ import pytest
 from conftest import eventually, outputs, script
 
 import raftlock
+from raftlock import _turns
 
 
 @pytest.fixture(params=["memory", "file"])
 def guard(request, tmp_path):
-    it = raftlock.Guard() if request.param == "memory" else raftlock.Guard(str(tmp_path / "tokens.db"))
+    it = (
+        raftlock.Guard(":memory:")
+        if request.param == "memory"
+        else raftlock.Guard(str(tmp_path / "tokens.db"))
+    )
     yield it
     it.close()
 
@@ -94,7 +100,7 @@ def test_a_thread_of_a_pool_waits_for_a_block_that_it_has_begun_for_other_work(g
     contextvars.copy_context().run(block.__enter__)
 
     def end():
-        eventually(lambda: guard._state.turns._waiters)
+        eventually(lambda: guard._state.turns.ended._waiters)
         block.__exit__(None, None, None)
 
     thread = threading.Thread(target=end)
@@ -123,7 +129,7 @@ def test_a_power_failure_undoes_no_check(tmp_path):
 
 
 def test_while_one_writes_nobody_else_comes_in():
-    guard = raftlock.Guard()
+    guard = raftlock.Guard(":memory:")
     written = []
     inside, go = threading.Event(), threading.Event()
 
@@ -151,7 +157,7 @@ def test_while_one_writes_nobody_else_comes_in():
     with pytest.raises(raftlock.StaleTokenError), guard.writing("a", 1):
         written.append(1)
     assert written == [1, 2]
-    assert guard._state.writing == {}
+    assert guard._state.turns.writing == {}
     guard.close()
 
 
@@ -168,7 +174,7 @@ def test_guards_of_one_file_take_turns(tmp_path):
         with inner.writing("a", 1):  # the same thread does not wait for itself
             pass
         thread.start()
-        eventually(lambda: written or outer._state.turns._waiters)
+        eventually(lambda: written or outer._state.turns.ended._waiters)
         written.append(1)
     thread.join()
     assert written == [1, 2]
@@ -199,7 +205,7 @@ FORK = """
 import gc, os, signal, sys, threading, warnings, raftlock
 
 warnings.simplefilter("ignore", DeprecationWarning)  # of forks beside threads
-guard, memory = raftlock.Guard(sys.argv[1]), raftlock.Guard()
+guard, memory = raftlock.Guard(sys.argv[1]), raftlock.Guard(":memory:")
 memory.check("r", 5)
 inside, go, stop = threading.Event(), threading.Event(), threading.Event()
 
@@ -214,8 +220,8 @@ def check():
 
 def child():
     signal.alarm(30)
-    with guard.writing("r", 6):
-        pass
+    with guard.writing("child's", 6):
+        guard.check("r", 6)
     guard.check("other", 1)
     assert guard.highest("r") >= 6
     for refused in (lambda: memory.check("r", 6), lambda: memory.highest("r")):
@@ -261,8 +267,139 @@ def test_a_forked_child_has_a_guard_of_its_own(tmp_path):
 
 
 def test_a_guard_in_memory_needs_no_close():
-    guard = raftlock.Guard()
+    guard = raftlock.Guard(":memory:")
     db = guard._state.db
     del guard
     with pytest.raises(sqlite3.ProgrammingError, match="closed"):
         db.execute("SELECT 1")
+
+
+def test_memory_is_no_default():
+    with pytest.raises(TypeError, match="path"):
+        raftlock.Guard()
+
+
+WRITER = """
+import os, sys, raftlock
+
+with raftlock.Guard(sys.argv[1]).writing("a", 1):
+    if os.fork() == 0:  # a child that outlives the writer must not keep its turn
+        sys.stdin.read()
+        os._exit(0)
+    print(flush=True)
+    sys.stdin.read()
+"""
+
+
+@pytest.fixture
+def writer(tmp_path):
+    """Another process, which writes to "a" until it is killed."""
+    process = script(WRITER, str(tmp_path / "tokens"))
+    process.stdout.readline()
+    yield process
+    outputs(process)
+
+
+def test_a_thread_waits_for_another_process(tmp_path, writer):
+    def write():
+        with guard.writing("a", 2):
+            pass
+
+    with raftlock.Guard(tmp_path / "tokens") as guard:
+        thread = threading.Thread(target=write)
+        thread.start()
+        eventually(lambda: list(tmp_path.glob("*.next")))
+        with guard.writing("b", 1):  # another resource does not wait
+            assert guard.highest("a") == 1
+        writer.kill()
+        thread.join(30)
+        assert guard.highest("a") == 2
+    assert os.listdir(tmp_path) == ["tokens"]
+
+
+def test_a_task_waits_for_another_process_while_its_loop_runs(tmp_path, writer):
+    async def write(token):
+        async with guard.writing("a", token):
+            assert guard.highest("a") == token
+
+    async def main():
+        with pytest.raises(RuntimeError, match=r"another process .* async with"), guard.writing("a", 9):
+            pass
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(write(9), 0.02)
+        writes = asyncio.gather(write(2), write(3))
+        await asyncio.sleep(0.02)
+        assert guard.highest("a") == 1
+        writer.kill()
+        await writes
+
+    with raftlock.Guard(tmp_path / "tokens") as guard:
+        asyncio.run(main())
+    assert os.listdir(tmp_path) == ["tokens"]
+
+
+GREENLETS = """
+from gevent import monkey; monkey.patch_all()
+import sys, gevent, raftlock
+
+guard = raftlock.Guard(sys.argv[1])
+
+def write():
+    with guard.writing("a", 2):
+        gevent.sleep(0.01)
+
+writes = [gevent.spawn(write) for _ in range(3)]
+gevent.sleep(0.05)
+print(guard.highest("a"), flush=True)
+gevent.joinall(writes, raise_error=True)
+print(guard.highest("a"))
+guard.close()
+"""
+
+
+def test_a_greenlet_waits_for_another_process_while_others_run(tmp_path, writer):
+    pytest.importorskip("gevent")
+    process = script(GREENLETS, str(tmp_path / "tokens"))
+    assert process.stdout.readline() == "1\n"
+    writer.kill()
+    assert outputs(process)[0] == "2\n"
+
+
+def test_the_process_that_waits_writes_next(tmp_path):
+    busy, waiting, again = (_turns.TurnFile(str(tmp_path / "tokens"), "a") for _ in range(3))
+    assert (busy.try_take(), waiting.try_take()) == (True, False)
+    busy.release()
+    assert (again.try_take(), waiting.try_take()) == (False, True)
+    waiting.release()
+
+
+def test_a_slow_write_is_logged(guard, caplog, monkeypatch):
+    with guard.writing("quick", 7):
+        pass
+    monkeypatch.setattr(_turns, "SLOW_WRITE", 0.01)
+    with guard.writing("slow", 7):
+        eventually(lambda: "'slow' with token 7" in caplog.text)
+    assert "quick" not in caplog.text
+
+
+FORK_IN_C = """
+import ctypes, os, sys, raftlock
+
+guard, memory = raftlock.Guard(sys.argv[1]), raftlock.Guard(":memory:")
+if ctypes.PyDLL(None).fork() == 0:
+    with guard.writing("a", 2):
+        pass
+    try:
+        memory.check("a", 2)
+    except raftlock.ForkedError:
+        print("refused", flush=True)
+    os._exit(0)
+os.wait()
+print(guard.highest("a"))
+guard.close()
+"""
+
+
+def test_a_fork_without_pythons_hooks_is_noticed(tmp_path):
+    assert outputs(script(FORK_IN_C, str(tmp_path / "tokens"))) == ("refused\n2\n", "")
+    assert os.listdir(tmp_path) == ["tokens"]

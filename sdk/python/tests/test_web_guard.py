@@ -82,7 +82,7 @@ def served(request):
 
 
 def test_only_valid_tokens_reach_the_application(served):
-    guard = raftlock.Guard()
+    guard = raftlock.Guard(":memory:")
     send, reached = served(guard, resource_of)
     for path, tokens, want in [
         ("/a", ["7"], 201),
@@ -111,12 +111,12 @@ def test_errors_name_the_parameter_and_the_value(served):
     with pytest.raises(TypeError, match=r"guard .*'/tokens'"):
         served("/tokens", "report")
     for resource in (b"report", None, asyncio.sleep):
-        with raftlock.Guard() as guard, pytest.raises(TypeError, match=r"^resource "):
+        with raftlock.Guard(":memory:") as guard, pytest.raises(TypeError, match=r"^resource "):
             served(guard, resource)
 
 
 def test_reads_need_no_token(served):
-    send, _ = served(raftlock.Guard(), "report")
+    send, _ = served(raftlock.Guard(":memory:"), "report")
     assert send("PUT", "/", ["8"]) == 201
     assert [send(m, "/", []) for m in ("GET", "HEAD", "POST", "DELETE")] == [201, 201, 428, 428]
     assert send("DELETE", "/other", ["7"]) == 412  # all paths write to the one resource
@@ -124,26 +124,26 @@ def test_reads_need_no_token(served):
 
 def test_wsgi_answers_are_made_in_turn():
     """An application can be a generator, which writes only when its answer is read."""
-    guard, closed = raftlock.Guard(), []
+    guard, closed = raftlock.Guard(":memory:"), []
 
     def app(environ, start_response):
         start_response("200 OK", [("Content-Type", "text/plain")])
         try:
             yield b"a"
-            assert (list(guard._state.writing), guard.highest("r")) == (["r"], 3)
+            assert (list(guard._state.turns.writing), guard.highest("r")) == (["r"], 3)
             yield b"b"
         finally:
-            closed.append(list(guard._state.writing))
+            closed.append(list(guard._state.turns.writing))
 
     assert wsgi(WSGIGuard(app, guard, "r"), "PUT", "/", ["3"]) == 200
-    assert (closed, guard._state.writing) == ([["r"]], {})
+    assert (closed, guard._state.turns.writing) == ([["r"]], {})
 
     def fails(environ, start_response):
         raise ZeroDivisionError
 
     with pytest.raises(ZeroDivisionError):
         wsgi(WSGIGuard(fails, guard, "r"), "PUT", "/", ["3"])
-    assert guard._state.writing == {}
+    assert guard._state.turns.writing == {}
 
 
 def test_asgi_writes_to_one_resource_wait_for_each_other():
@@ -159,7 +159,7 @@ def test_asgi_writes_to_one_resource_wait_for_each_other():
             await send({"type": "http.response.start", "status": 200, "headers": []})
             await send({"type": "http.response.body", "body": b""})
 
-        guarded = ASGIGuard(app, raftlock.Guard(), lambda s: "b" if s["path"] == "/other" else "a")
+        guarded = ASGIGuard(app, raftlock.Guard(":memory:"), lambda s: "b" if s["path"] == "/other" else "a")
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(asgi(guarded, "PUT", "/first", ["1"]))
             await inside.wait()
@@ -169,13 +169,16 @@ def test_asgi_writes_to_one_resource_wait_for_each_other():
             go.set()
         assert order == ["/other", "/first", "/newer"]
         assert await asgi(guarded, "PUT", "/late", ["1"]) == 412
-        return guarded
+        return guarded._guard._state.turns
 
-    guarded = asyncio.run(main())
+    turns = asyncio.run(main())
     # The thread of the last check refers to its error, and so to the request, until it ends.
     eventually(lambda: "raftlock-call" not in {thread.name for thread in threading.enumerate()})
     gc.collect()
-    assert not dict(guarded._turns)  # nothing is remembered of a resource that nobody writes to
+    assert (dict(turns.queues), turns.writing) == (
+        {},
+        {},
+    )  # nothing stays of a resource that nobody writes to
 
 
 def test_asgi_passes_on_what_is_no_request():
@@ -185,5 +188,99 @@ def test_asgi_passes_on_what_is_no_request():
         passed.append(scope["type"])
 
     for kind in ("lifespan", "websocket"):
-        asyncio.run(ASGIGuard(app, raftlock.Guard(), "a")({"type": kind}, None, None))
+        asyncio.run(ASGIGuard(app, raftlock.Guard(":memory:"), "a")({"type": kind}, None, None))
     assert passed == ["lifespan", "websocket"]
+
+
+def test_several_wsgi_processes_need_a_file():
+    statuses = []
+    environ = {"REQUEST_METHOD": "PUT", "HTTP_RAFTLOCK_TOKEN": "1", "wsgi.multiprocess": True}
+    [text] = WSGIGuard(None, raftlock.Guard(":memory:"), "a")(environ, lambda s, _: statuses.append(s))
+    assert statuses == ["503 Service Unavailable"]
+    assert b"needs a file" in text
+
+
+WHOLE, HALF = {"type": "http.request"}, {"type": "http.request", "more_body": True}
+LEFT, START = {"type": "http.disconnect"}, {"type": "http.response.start", "status": 200}
+
+
+def begin(app, guard, *messages, length=b"9"):
+    """Start a request whose server has only these messages. Return its task, and what it has sent."""
+    received, sent = asyncio.Queue(), asyncio.Queue()
+    for message in messages:
+        received.put_nowait(message)
+    headers = [(HEADER.encode(), b"1"), (b"content-length", length)]
+    scope = {"type": "http", "http_version": "1.1", "method": "PUT", "headers": headers}
+    return asyncio.create_task(ASGIGuard(app, guard, "a")(scope, received.get, sent.put)), sent
+
+
+@pytest.mark.parametrize(
+    ("messages", "length", "hidden"),
+    [([WHOLE, LEFT], b"9", True), ([LEFT], b"0", True), ([HALF, LEFT], b"9", False), ([LEFT], b"9", False)],
+)
+def test_asgi_hides_a_departure_between_the_body_and_the_answer(messages, length, hidden):
+    async def app(scope, receive, send):
+        async def watch():
+            while await receive() != LEFT:
+                pass
+
+        watcher = asyncio.create_task(watch())
+        await asyncio.sleep(0)
+        assert watcher.done() != hidden
+        await send(START)
+        await watcher
+
+    async def main():
+        await begin(app, raftlock.Guard(":memory:"), *messages, length=length)[0]
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    ("stage", "want"), [("reads", ["next"]), ("writes", ["written", "next"]), ("streams", ["next"])]
+)
+def test_a_timeout_around_the_asgi_guard_does_not_end_a_write(stage, want):
+    async def main():
+        guard, inside, go, order = raftlock.Guard(":memory:"), asyncio.Event(), asyncio.Event(), []
+
+        async def app(scope, receive, send):
+            inside.set()
+            await receive()
+            if stage == "streams":
+                await send(START)
+            await go.wait()
+            order.append("written")
+            await send(START)
+            while True:
+                await send({"type": "http.response.body", "more_body": True})
+
+        request, sent = begin(app, guard, *([] if stage == "reads" else [WHOLE]))
+        await inside.wait()
+        request.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await request
+        asyncio.get_running_loop().call_later(0.02, go.set)
+        async with guard.writing("a", 2):
+            order.append("next")
+        assert (order, sent.qsize()) == (want, stage == "streams")
+
+    asyncio.run(main())
+
+
+def test_an_asgi_application_can_have_blocks_of_its_own(tmp_path):
+    def write():
+        with guard.writing("a", 1):
+            pass
+
+    async def app(scope, receive, send):
+        write()
+        await asyncio.gather(asyncio.to_thread(write), asyncio.to_thread(write))
+        async with guard.writing("a", 2):
+            pass
+
+    async def main():
+        await begin(ASGIGuard(app, guard, "a"), guard)[0]
+
+    with raftlock.Guard(tmp_path / "tokens") as guard:
+        asyncio.run(main())
+        assert (guard.highest("a"), guard._state.turns.writing) == (2, {})

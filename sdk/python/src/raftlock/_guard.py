@@ -4,24 +4,28 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import contextvars
 import ctypes
 import functools
 import os
 import sqlite3
 import threading
+import time
 import weakref
-from collections.abc import Callable, Coroutine, Iterator
-from dataclasses import dataclass
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from typing import Any, TypeVar, cast
 
-from raftlock._adapting import Caller, current_caller
 from raftlock._deferred import is_deferred
 from raftlock._errors import ForkedError, InvalidError, StaleTokenError
 from raftlock._late_work import LateWork
 from raftlock._mutex import new_mutex, non_reentrant
+from raftlock._threads import pool_for
+from raftlock._turns import POLL_EVERY, Turns, Write
 
 F = TypeVar("F", bound=Callable[..., Any])
+R = TypeVar("R")
+
+# How many seconds a call waits while other connections have locked the SQLite file.
+BUSY_TIMEOUT = 10.0
 
 _TABLE = (
     "CREATE TABLE IF NOT EXISTS raftlock_tokens"
@@ -33,40 +37,24 @@ _UPSERT = (
 )
 
 
-@dataclass(eq=False)
-class _Write:
-    """An active `with guard.writing(...)` block."""
-
-    guard: Guard
-    thread: int
-    caller: Caller
-
-
-# The Guard.writing blocks around the running code. A thread-local would be wrong: a pool can reuse a thread
-# while its block is still open, as FastAPI does with dependencies.
-_enclosing: contextvars.ContextVar[tuple[weakref.ref[_Write], ...]]
-_enclosing = contextvars.ContextVar("raftlock writes", default=())
-
-
 class _State:
     """The part of a guard that belongs to one process. A forked child gets a new one.
 
-    twin: the state of another guard with the same file, if there is one. They share one mutex.
+    twin: the state of another guard with the same file, if there is one. They share mutex and turns.
     """
 
-    def __init__(self, db: sqlite3.Connection | None, twin: _State | None) -> None:
-        self.mu: threading.RLock = twin.mu if twin else new_mutex()
-        self.turns: threading.Condition = twin.turns if twin else threading.Condition(self.mu)
-        self.writing: dict[str, _Write] = twin.writing if twin else {}  # by resource
-        self.db = db  # None after a fork; reopened on first use
+    def __init__(self, path: str, twin: _State | None) -> None:
+        self.mu: threading.RLock = twin.mu if twin else new_mutex()  # guards db
+        self.turns: Turns = twin.turns if twin else Turns(None if path == ":memory:" else path)
+        self.db: sqlite3.Connection | None = None  # after a fork, it is opened on first use
 
 
 class Guard:
     """Refuses a token if it has already seen a higher one for the same resource.
 
-    With a path, the guard keeps the tokens in an SQLite file. The file survives crashes, and
-    all processes of a host can share it. A token is on disk before the guard accepts it.
-    Without a path, the tokens are in memory and are gone when the process ends.
+    The guard keeps the tokens in an SQLite file. The file survives crashes, and all processes of a
+    host can share it. A token is on disk before the guard accepts it. During a write, there are lock
+    files beside it. For tests, Guard(":memory:") keeps the tokens only until the process ends.
 
     For PostgreSQL, MySQL or Redis, let the store check the token: see docs/fencing.md.
 
@@ -80,100 +68,78 @@ class Guard:
       that writes.
     - If the store can compare, let it do so, and store the token in the same statement:
       UPDATE reports SET text = :text, token = :token WHERE id = :id AND token <= :token
-    - Otherwise use writing(), which keeps the other threads of this process from writing
-      at the same time. It does not stop other processes.
+    - Otherwise use writing(), which keeps other tasks, threads and processes from writing
+      at the same time.
 
     All methods can be called from any thread. A fork waits until other threads have
     finished their checks. A forked child opens the file anew, and does not take part in a
     write that was under way. A guard in memory raises ForkedError in the child.
-
-    uWSGI forks its workers without telling Python, so none of this happens there. A guard in memory
-    then accepts a token although another worker has seen a higher one. Give the guard a path, and
-    set uWSGI's option lazy-apps: then each worker opens the file itself.
     """
 
-    def __init__(self, path: str | os.PathLike[str] = ":memory:") -> None:
+    def __init__(self, path: str | os.PathLike[str]) -> None:
         if not isinstance(path, str | bytes | os.PathLike):
-            raise TypeError(f"path must be a str or a path, got {path!r}")
+            raise TypeError(f"path must be the path of a file, or ':memory:', got {path!r}")
         self._path = ":memory:" if path == ":memory:" else os.path.realpath(os.fsdecode(path))
         self._closed = False
         self._late_work = LateWork()
+        _notice_fork()
         with non_reentrant(_guards_mu):
             twins = (guard._state for guard in _guards if guard._path == self._path != ":memory:")
-            self._state: _State = _State(_open(self._path), next(twins, None))
+            self._state: _State = _State(self._path, next(twins, None))
+            if self._path == ":memory:":
+                self._state.db = _open(self._path)
             _guards.add(self)
+        self._query(lambda _: None)  # opens the file
         if self._path == ":memory:":  # close it only to avoid Python 3.13's ResourceWarning
             weakref.finalize(self, _close_unless_forked, self._state.db, os.getpid()).atexit = False
 
     def check(self, resource: str, token: int) -> None:
         """Accept the token, or raise StaleTokenError if a higher one was seen for the resource."""
-        state = self._state
-        with non_reentrant(state.mu):
-            _check(self._db(state), resource, token)
+        self._query(lambda db: _check(db, resource, token))
 
     def writing(self, resource: str, token: int) -> _Writing:
-        """Check the token, and let only this block write to the resource, in this process.
+        """Check the token, and let only this block write to the resource.
 
-            with guard.writing("reports", held.token):
+            with guard.writing("reports", held.token):  # in a coroutine: async with
                 ...  # write
 
-        If another thread is in such a block for the same resource, this waits for its end, also if
-        that thread uses another Guard with the same file.
+        This waits for the end of any such block for the same resource and file, also in another
+        process. So a block that hangs blocks its resource, which is logged after 10 s.
 
-        Raises RuntimeError if it would wait forever: in a block of this guard for the same resource,
-        or if another task of this event loop is in one. Serialize tasks with an asyncio.Lock.
+        Raises RuntimeError in a block of this guard for the same resource. So does a plain with in a
+        coroutine, if it would block the event loop to wait for another task or process.
         """
         return _Writing(
             functools.partial(self._writing, resource, token),
+            functools.partial(self._async_writing, resource, token),
             lambda result: self._late_work.check(result, "guard", resource),
         )
 
     @contextlib.contextmanager
     def _writing(self, resource: str, token: int) -> Iterator[None]:
-        state, write = self._state, _Write(self, threading.get_ident(), current_caller())
-        enclosing = tuple(ref for ref in _enclosing.get() if ref() is not None)
-
-        def may_write() -> bool:
-            other = state.writing.get(resource)
-            if other is None or other.thread != write.thread:
-                return other is None
-            nested = any(ref() is other for ref in enclosing)
-            other_task = isinstance(other.caller, asyncio.Task) and other.caller is not write.caller
-            if nested and not other_task and other.guard is not self:
-                return True  # nested in a block of another Guard with the same file
-            if nested or isinstance(write.caller, asyncio.Task):
-                raise RuntimeError(
-                    f"cannot wait to write to {resource!r}: this thread is writing to it already"
-                )
-            return False
-
-        with non_reentrant(state.mu):
-            state.turns.wait_for(may_write)
-            _check(self._db(state), resource, token)
-            is_outer = state.writing.setdefault(resource, write) is write
-        _enclosing.set((*enclosing, weakref.ref(write)))
-        try:
+        with self._turns().turn(Write(self, _validate(resource, token), token)):
+            self.check(resource, token)
             yield
-        finally:
-            # Skip the cleanup in a child forked inside the block: the child has a new state.
-            if is_outer and state is self._state:
-                with state.mu:  # a finalizer may end the block while its thread holds the mutex
-                    del state.writing[resource]
-                    state.turns.notify_all()
+
+    @contextlib.asynccontextmanager
+    async def _async_writing(
+        self, resource: str, token: int, *, is_request: bool = False
+    ) -> AsyncIterator[None]:
+        write = Write(self, _validate(resource, token), token, is_request=is_request)
+        async with self._turns().async_turn(write):
+            check = functools.partial(self.check, resource, token)  # it may wait for the disk
+            await asyncio.wrap_future(pool_for(id(self)).submit(check))
+            yield
 
     def highest(self, resource: str) -> int:
         """The highest token seen for the resource, or 0 if there was none."""
-        state = self._state
-        with non_reentrant(state.mu):
-            row = (
-                self._db(state)
-                .execute("SELECT token FROM raftlock_tokens WHERE resource = ?", (resource,))
-                .fetchone()
-            )
+        select = "SELECT token FROM raftlock_tokens WHERE resource = ?"
+        row = self._query(lambda db: db.execute(select, (resource,)).fetchone())
         return int(row[0]) if row else 0
 
     def close(self) -> None:
         """Close the file. Calling close again does no harm."""
+        _notice_fork()
         state = self._state
         with non_reentrant(state.mu):
             self._closed = True
@@ -185,6 +151,25 @@ class Guard:
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    def _turns(self) -> Turns:
+        _notice_fork()
+        non_reentrant(self._state.mu)  # a signal handler must not wait for a write that needs this mutex
+        return self._state.turns
+
+    def _query(self, query: Callable[[sqlite3.Connection], R]) -> R:
+        """Repeat the query while the file is locked. SQLite's own wait would stop all of gevent."""
+        _notice_fork()
+        end = time.monotonic() + BUSY_TIMEOUT
+        while True:
+            state = self._state
+            try:
+                with non_reentrant(state.mu):
+                    return query(self._db(state))
+            except sqlite3.OperationalError as err:
+                if err.sqlite_errorcode != sqlite3.SQLITE_BUSY or time.monotonic() > end:
+                    raise
+            time.sleep(POLL_EVERY)
 
     def _db(self, state: _State) -> sqlite3.Connection:
         if state.db is None:
@@ -214,11 +199,14 @@ class _Writing:
     def __init__(
         self,
         begin: Callable[[], contextlib.AbstractContextManager[None]],
+        async_begin: Callable[[], contextlib.AbstractAsyncContextManager[None]],
         check_result: Callable[[object], None],
     ) -> None:
         self._begin = begin
+        self._async_begin = async_begin
         self._check_result = check_result
         self._blocks: list[contextlib.AbstractContextManager[None]] = []  # one at most: blocks are serialized
+        self._async_blocks: list[contextlib.AbstractAsyncContextManager[None]] = []
 
     def __enter__(self) -> None:
         block = self._begin()
@@ -227,6 +215,14 @@ class _Writing:
 
     def __exit__(self, *error: Any) -> None:
         self._blocks.pop().__exit__(*error)
+
+    async def __aenter__(self) -> None:
+        block = self._async_begin()
+        await block.__aenter__()
+        self._async_blocks.append(block)
+
+    async def __aexit__(self, *error: Any) -> None:
+        await self._async_blocks.pop().__aexit__(*error)
 
     def __call__(self, function: F) -> F:
         """Guard each call of a function. A call that returns a coroutine or generator raises TypeError."""
@@ -246,12 +242,16 @@ class _Writing:
 
 
 def _open(path: str) -> sqlite3.Connection:
-    db = sqlite3.connect(path, check_same_thread=False, isolation_level=None, timeout=10)
-    if path != ":memory:":
+    # The short timeout lets a commit outwait readers, so that it need not begin again.
+    db = sqlite3.connect(path, check_same_thread=False, isolation_level=None, timeout=POLL_EVERY)
+    try:
         # EXTRA also fsyncs the directory. With FULL, a power failure could restore the deleted journal and
         # roll back a commit, and the guard would accept a stale token.
         db.execute("PRAGMA synchronous = EXTRA")
-    db.execute(_TABLE)
+        db.execute(_TABLE)
+    except BaseException:
+        db.close()
+        raise
     return db
 
 
@@ -260,14 +260,21 @@ def _close_unless_forked(db: sqlite3.Connection | None, opener: int) -> None:
         db.close()
 
 
-def _check(db: sqlite3.Connection, resource: str, token: int) -> None:
-    if not isinstance(sqlite3.adapt(resource, sqlite3.PrepareProtocol, resource), str | bytes | int | float):
+def _validate(resource: str, token: int) -> str:
+    """Return the resource's name as text, or raise if an argument is not allowed."""
+    name = sqlite3.adapt(resource, sqlite3.PrepareProtocol, resource)
+    if not isinstance(name, str | bytes | int | float):
         raise TypeError(f"resource must be a str, got {resource!r}")
     if not isinstance(token, int | float):
         raise TypeError(f"token must be an int, got {token!r}")
     # Tokens are positive, and SQLite's integers have 63 bits besides the sign.
     if not 0 < token < 1 << 63:
         raise InvalidError(f"token must be 1 to {(1 << 63) - 1}, got {token}")
+    return str.__str__(name) if isinstance(name, str) else str(name)  # of an enum's member: its value
+
+
+def _check(db: sqlite3.Connection, resource: str, token: int) -> None:
+    _validate(resource, token)
     with contextlib.closing(db.execute(_UPSERT, (resource, token))) as done:
         if done.rowcount != 1:
             raise StaleTokenError(f"token {token} of {resource!r}: a higher one was seen")
@@ -279,25 +286,26 @@ def _check(db: sqlite3.Connection, resource: str, token: int) -> None:
 
 _guards_mu = new_mutex()  # taken before the mutex of any guard, and while a guard is made
 _guards: weakref.WeakSet[Guard] = weakref.WeakSet()
-_locked_for_fork: list[_State] = []  # the states locked by _before_fork; guarded by _guards_mu
+_locked_for_fork: list[threading.RLock] = []  # the mutexes locked by _before_fork; guarded by _guards_mu
+_pid = os.getpid()  # the process to which the guards' states belong
 
 
 def _before_fork() -> None:
     _guards_mu.acquire()
-    for guard in list(_guards):
-        state = guard._state
-        state.mu.acquire()
-        _locked_for_fork.append(state)
+    states = [guard._state for guard in _guards]
+    for mutex in [state.mu for state in states] + [state.turns.mu for state in states]:
+        mutex.acquire()
+        _locked_for_fork.append(mutex)
 
 
 def _in_parent() -> None:
     while _locked_for_fork:
-        _locked_for_fork.pop().mu.release()
+        _locked_for_fork.pop().release()
     _guards_mu.release()
 
 
 def _in_child() -> None:
-    global _guards_mu
+    global _guards_mu, _pid
     _locked_for_fork.clear()
     twins: dict[str, _State] = {}
     for guard in list(_guards):
@@ -305,8 +313,17 @@ def _in_child() -> None:
         if inherited is not None:
             # Leak a reference, so that Python never closes the parent's connection in the child.
             ctypes.pythonapi.Py_IncRef(ctypes.py_object(inherited))
-        guard._state = twins[guard._path] = _State(None, twins.get(guard._path))
-    _guards_mu = new_mutex()
+        guard._state.turns.close_in_child()
+        guard._state = twins[guard._path] = _State(guard._path, twins.get(guard._path))
+    _guards_mu, _pid = new_mutex(), os.getpid()
+
+
+def _notice_fork() -> None:
+    """Catch up with a fork that Python's hooks have missed. uWSGI forks its workers in C."""
+    if _pid != os.getpid():
+        with _guards_mu:
+            if _pid != os.getpid():
+                _in_child()
 
 
 os.register_at_fork(before=_before_fork, after_in_parent=_in_parent, after_in_child=_in_child)

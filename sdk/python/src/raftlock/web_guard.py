@@ -14,48 +14,47 @@ A refused request never reaches the application. These are the answers:
     400  the token is not a positive number, or there are several
     412  the token is stale: the guard has seen a higher one, so the client must stop
     428  the request has no token
-    503  the token cannot be checked: the guard's file failed, or the guard was closed
+    503  the token cannot be checked: the guard's file failed, the guard was closed, or it is in
+         memory although the WSGI server has several processes
 
 The resource is a string, or a function that names what a request writes to. It gets the environ of
 WSGI or the scope of ASGI, and returns None for a request that needs no token. With a string, all
 requests need one except GET, HEAD, OPTIONS and TRACE. Use one resource for one
 lock: tokens of different locks cannot be compared.
 
-While the application works on a request, all other writes to the same resource wait. So no write
-with an older token can come in between. It also means that a client that sends its request slowly
-keeps the others waiting: set a request timeout in your server.
+While the application works on a request, all other writes to the same resource wait, in all
+processes that share the guard's file. So no write with an older token can come in between. It also
+means that a client that sends its request slowly keeps the others waiting: set a request timeout in
+your server. A write that runs for 10 s is logged.
+
+A write goes on when its caller leaves: a store can still apply a cancelled write, after the next
+holder's. Middleware with a timeout belongs outside the guard, where it answers without ending the
+write. An ASGI application learns of the departure only if the request is half sent, or once its
+answer has begun. A WSGI application's answer is read to its end before it is sent.
 
 What this does not promise:
 
-- Other processes do not wait. If the server has several, two writes can overlap, also if the
-  processes share the file of the guard. Then let the store compare the tokens (see Guard).
 - The guard trusts the token. A client that invents a very high one locks all others out.
 - WebSockets pass without a token.
 """
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import re
 import sqlite3
-import weakref
-from collections.abc import Awaitable, Callable, Iterable, MutableMapping
-from functools import partial
+from collections.abc import Awaitable, Callable, Iterable
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 
+from raftlock._asgi_write import ASGIWrite, Receive, Scope, Send
 from raftlock._deferred import is_async
 from raftlock._errors import InvalidError, RaftLockError, StaleTokenError
 from raftlock._guard import Guard
-from raftlock._threads import pool_for
 
 if TYPE_CHECKING:
     from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
-Scope = MutableMapping[str, Any]
-Receive = Callable[[], Awaitable[MutableMapping[str, Any]]]
-Send = Callable[[MutableMapping[str, Any]], Awaitable[None]]
 ASGIApplication = Callable[[Scope, Receive, Send], Awaitable[None]]
 
 HEADER = "Raftlock-Token"
@@ -86,8 +85,10 @@ class WSGIGuard:
         sent = environ.get("HTTP_" + HEADER.upper().replace("-", "_"))
         with contextlib.ExitStack() as turn:
             try:
+                if environ.get("wsgi.multiprocess") and self._guard._path == ":memory:":
+                    raise RaftLockError("this server has several processes, so its Guard needs a file")
                 turn.enter_context(self._guard.writing(resource, _token([] if sent is None else [sent])))
-            except (RaftLockError, sqlite3.Error) as err:
+            except (RaftLockError, sqlite3.Error, OSError) as err:
                 status, text = _refusal(err)
                 headers = [("Content-Type", _TEXT), ("Content-Length", str(len(text)))]
                 start_response(f"{status.value} {status.phrase}", headers)
@@ -105,8 +106,7 @@ class ASGIGuard:
 
         app.add_middleware(ASGIGuard, guard=raftlock.Guard(path), resource="nightly-report")
 
-    It needs asyncio. One ASGIGuard serializes writes to a resource. Threads that use the same Guard
-    in other ways do not wait for them.
+    It needs asyncio.
     """
 
     def __init__(
@@ -116,7 +116,6 @@ class ASGIGuard:
         self._app = app
         self._guard = guard
         self._resource = resource
-        self._turns: weakref.WeakValueDictionary[str, asyncio.Lock] = weakref.WeakValueDictionary()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         resource = None
@@ -125,23 +124,24 @@ class ASGIGuard:
         if resource is None:
             await self._app(scope, receive, send)
             return
-        turn = self._turns.get(resource)
-        if turn is None:
-            turn = self._turns[resource] = asyncio.Lock()
-        async with turn:
+        write = ASGIWrite(scope, receive, send)
+        await write.run(self._serve(write, scope, resource))
+
+    async def _serve(self, write: ASGIWrite, scope: Scope, resource: str) -> None:
+        async with contextlib.AsyncExitStack() as turn:
             try:
                 name = HEADER.lower().encode()
                 token = _token([v.decode("latin-1") for k, v in scope["headers"] if k.lower() == name])
-                check = partial(self._guard.check, resource, token)  # it may wait for the disk
-                await asyncio.wrap_future(pool_for(id(self._guard)).submit(check))
-            except (RaftLockError, sqlite3.Error) as err:
+                await turn.enter_async_context(self._guard._async_writing(resource, token, is_request=True))
+            except (RaftLockError, sqlite3.Error, OSError) as err:
                 status, text = _refusal(err)
             else:
-                await self._app(scope, receive, send)
+                write.admitted = True
+                await self._app(scope, write.receive, write.send)
                 return
         headers = [(b"content-type", _TEXT.encode()), (b"content-length", b"%d" % len(text))]
-        await send({"type": "http.response.start", "status": status.value, "headers": headers})
-        await send({"type": "http.response.body", "body": text})
+        await write.send({"type": "http.response.start", "status": status.value, "headers": headers})
+        await write.send({"type": "http.response.body", "body": text})
 
 
 class _NoTokenError(InvalidError):

@@ -1,0 +1,169 @@
+"""Lets one write at a time into a guarded resource, among tasks, threads and processes."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import logging
+import threading
+import time
+import weakref
+from collections.abc import AsyncIterator, Hashable, Iterator
+
+from raftlock._adapting import current_caller
+from raftlock._log import log_later
+from raftlock._mutex import new_mutex, non_reentrant
+from raftlock._process import this_process
+from raftlock._turn_file import TurnFile
+
+# In seconds: how often a write asks whether it has the turn, and how long it runs before it is logged.
+POLL_EVERY = 0.005
+SLOW_WRITE = 10.0
+
+
+class Write:
+    """A block that writes to a resource, or waits for its turn.
+
+    is_request: the block is around a whole ASGI application, which may have blocks of its own.
+    """
+
+    def __init__(self, guard: object, resource: str, token: int, *, is_request: bool = False) -> None:
+        self.guard, self.resource, self.token, self.is_request = guard, resource, token, is_request
+        self.thread, self.caller = threading.get_ident(), current_caller()
+        self.key: Hashable = resource  # writes with the same key take turns
+        self.request: Write | None = None  # the request whose turn this block shares
+        self.users = 1  # this block, and those that share its turn
+        self.file: TurnFile | None = None
+
+
+# The blocks around the running code. A thread-local would be wrong: a pool can reuse a thread while its
+# block is still open, as FastAPI does with dependencies.
+_enclosing: contextvars.ContextVar[tuple[weakref.ref[Write], ...]]
+_enclosing = contextvars.ContextVar("raftlock writes", default=())
+
+
+class Turns:
+    """The writes of one process to the resources of one file. Without a path, no other process takes part."""
+
+    def __init__(self, path: str | None) -> None:
+        self._path = path
+        self._process = this_process()
+        self.mu = new_mutex()  # guards everything below, and the files; never held during a wait or a sync
+        self.ended = threading.Condition(self.mu)
+        self.writing: dict[Hashable, Write] = {}  # who has the turn in this process, by key
+        # Tasks queue here, by event loop and key, so that only the first one polls.
+        self.queues: weakref.WeakValueDictionary[Hashable, asyncio.Lock] = weakref.WeakValueDictionary()
+
+    @contextlib.contextmanager
+    def turn(self, write: Write) -> Iterator[None]:
+        """Wait for the write's turn in this thread, and keep it during the block."""
+        with self._entered(write) as has_turn:
+            if not has_turn:
+                with non_reentrant(self.mu):
+                    self.ended.wait_for(lambda: self._take_or_refuse(write))
+                while not self._take_file(write):
+                    _refuse_to_block_a_loop(write, "another process")
+                    time.sleep(POLL_EVERY)
+            with _logged_if_slow(write):
+                yield
+
+    @contextlib.asynccontextmanager
+    async def async_turn(self, write: Write) -> AsyncIterator[None]:
+        """Like turn, but only this task waits."""
+        async with contextlib.AsyncExitStack() as stack:
+            if not stack.enter_context(self._entered(write)):
+                queue = self.queues.setdefault((asyncio.get_running_loop(), write.key), asyncio.Lock())
+                await stack.enter_async_context(queue)
+                while not (self._take(write) and self._take_file(write)):
+                    await asyncio.sleep(POLL_EVERY)
+            with _logged_if_slow(write):
+                yield
+
+    def close_in_child(self) -> None:
+        """Close the files that a forked child has inherited."""
+        for write in self.writing.values():
+            if write.file is not None:
+                write.file.close_in_child()
+
+    @contextlib.contextmanager
+    def _entered(self, write: Write) -> Iterator[bool]:
+        """Release at the end whatever the write has taken. Yield whether a block around it has its turn."""
+        enclosing = [outer for ref in _enclosing.get() if (outer := ref()) is not None and outer.users]
+        try:
+            with non_reentrant(self.mu):
+                has_turn = self._nest(write, enclosing)
+            _enclosing.set(tuple(weakref.ref(block) for block in (*enclosing, write)))
+            yield has_turn
+        finally:
+            if self._process == this_process():  # else this is a child that was forked inside the block
+                with self.mu:  # a finalizer may end the block while its thread holds the mutex
+                    self._leave(write)
+
+    def _nest(self, write: Write, enclosing: list[Write]) -> bool:
+        """Return whether a block around the write has its turn. Raise if it would wait for itself."""
+        while (other := self.writing.get(write.key)) in enclosing and other and other.is_request:
+            other.users += 1
+            if write.request is not None:
+                write.request.users -= 1  # other keeps that turn
+            write.request, write.key = other, (id(other), write.resource)
+        if other is None or other not in enclosing or other.thread != write.thread:
+            return False
+        if isinstance(other.caller, asyncio.Task) and other.caller is not write.caller:
+            return False
+        if other.guard is write.guard:
+            raise RuntimeError(
+                f"cannot wait to write to {write.resource!r}: this code is writing to it already"
+            )
+        return True
+
+    def _take(self, write: Write) -> bool:
+        with self.mu:
+            return self.writing.setdefault(write.key, write) is write
+
+    def _take_or_refuse(self, write: Write) -> bool:
+        other = self.writing.setdefault(write.key, write)
+        if other is not write and other.thread == write.thread:
+            _refuse_to_block_a_loop(write, "another task")
+        return other is write
+
+    def _take_file(self, write: Write) -> bool:
+        if self._path is None or write.request is not None:
+            return True
+        with self.mu:
+            write.file = write.file or TurnFile(self._path, write.resource)
+            return write.file.try_take()
+
+    def _leave(self, write: Write) -> None:
+        write.users -= 1
+        if write.users:
+            return
+        if write.file is not None:
+            write.file.release()
+        if self.writing.get(write.key) is write:
+            del self.writing[write.key]
+            self.ended.notify_all()
+        if write.request is not None:
+            self._leave(write.request)
+
+
+def _refuse_to_block_a_loop(write: Write, writer: str) -> None:
+    if isinstance(write.caller, asyncio.Task):
+        raise RuntimeError(
+            f"{writer} is writing to {write.resource!r}, and waiting would block the event loop;"
+            " use async with guard.writing(...)"
+        )
+
+
+@contextlib.contextmanager
+def _logged_if_slow(write: Write) -> Iterator[None]:
+    message = "the guarded write to %r with token %d still runs after %g s, and blocks all other writes to it"
+    line = (logging.WARNING, message, write.resource, write.token, SLOW_WRITE)
+    timer = threading.Timer(SLOW_WRITE, log_later, line)
+    timer.name, timer.daemon = "raftlock-guard", True
+    with contextlib.suppress(RuntimeError):  # no thread can start while the process exits
+        timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
