@@ -146,7 +146,7 @@ def test_an_async_election_neither_loads_nor_keeps_a_result(agent):
 
 
 def test_a_guard_warns_once_of_an_unfinished_future(caplog):
-    guard = raftlock.Guard()
+    guard = raftlock.Guard(":memory:")
     for result in harmless():
         assert guard.writing("a", 1)(lambda it: it)(result) is result
     assert warnings_in(caplog) == []
