@@ -125,12 +125,12 @@ def test_close_ends_a_wait_of_the_work_and_keeps_its_term(agent, client):
 def test_close_from_the_work_ends_the_session_before_the_process_exits(agent, client):
     text = """
 import sys, threading, time, raftlock
-client = raftlock.Client(sys.argv[1], ttl=3600, lease_on_exit=True, grace=0.5)
+client = raftlock.Client(sys.argv[1], ttl=3600, lease_on_exit=True, grace=30)
 other, closed = client.lock("work/other"), threading.Event()
 def work(term, ended):
     client.close()
     closed.set()
-    time.sleep(3600)
+    time.sleep(0.2)
 threading.Thread(target=raftlock.Election(client, "work/exit").run, args=[work], daemon=True).start()
 closed.wait()
 """
@@ -153,7 +153,7 @@ def test_a_stuck_log_does_not_prolong_the_grace(agent, client, caplog):
 
     with pytest.raises(raftlock.ClosedError):
         raftlock.Election(own, "work/log").run(work)
-    assert seen == [False, False]
+    assert seen == [False, True]
 
 
 @pytest.mark.parametrize("how", ["close", "resign"])
@@ -163,8 +163,12 @@ def test_the_end_of_the_grace_is_logged_even_if_its_thread_is_late(agent, caplog
     own = raftlock.Client(agent.socket, grace=0)
     election = raftlock.Election(own, f"work/late/{how}")
 
+    def resign():
+        with pytest.raises(raftlock.WaitTimeout):
+            election.resign()
+
     def work(*_):
-        stopper = threading.Thread(target=own.close if how == "close" else election.resign)
+        stopper = threading.Thread(target=own.close if how == "close" else resign)
         stopper.start()
         stopper.join()
         election.stop()

@@ -28,7 +28,10 @@ def reporting(success: str, failure: str) -> Iterator[None]:
         yield
         say(success)
     except (Exception, asyncio.CancelledError) as err:
-        say(failure, repr(err))
+        if success == "done resign" and isinstance(err, TimeoutError):
+            say("timeout resign")
+        else:
+            say(failure, repr(err))
 
 
 @contextlib.contextmanager
@@ -46,6 +49,9 @@ def next_command() -> str:
     line = "" if for_work.empty() else for_work.get()
     if line == "fail":
         raise RuntimeError("broken step")
+    if line == "check":
+        say("handle", "valid" if raftlock.current_lock().valid() else "invalid")
+        return ""
     if not line.startswith("extend"):
         return line
     with reporting("done extend", "error"):

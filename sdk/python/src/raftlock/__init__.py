@@ -111,7 +111,8 @@ marked * are also builtin TimeoutErrors.
 #   _client, _lock, _several, _election  the public classes
 #   _aio, _aio_lock                      the same for asyncio
 #   _requeue, _outer                     when a lock call queues again
-#   _work                                how managed work is told to stop, and the grace
+#   _work, _results                      how managed work is told to stop, and when it has ended
+#   _reentry                             which tasks of a thread may re-enter its lock
 #   _threads, _cancels, _task_group_bug  blocking calls for tasks; who has cancelled a task
 
 import importlib

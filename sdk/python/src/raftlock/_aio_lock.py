@@ -84,8 +84,9 @@ class Acquiring(Coroutine[Any, Any, H]):
 class AsyncLock(BaseHandle):
     """A handle like Lock, for asyncio. AsyncClient.lock and try_lock return it.
 
-    If the lock is lost while a task is in the handle's async with block, whatever the task
-    awaits is cancelled, and the block raises LostError.
+    If the lock is lost during the handle's async with block, the task that entered the block is cancelled,
+    and the block raises LostError. If another task continues the block, as in a streamed answer, only
+    `token` and the end of the block report the loss.
     """
 
     def __init__(self, lock: Lock) -> None:
@@ -160,12 +161,14 @@ class AsyncLock(BaseHandle):
         """Release the lock, as Lock.__exit__ does."""
         if self._forked():
             return
-        if self._leave_block(kind):
-            kind = None  # the lock's loss caused the cancellation, so raise LostError instead
+        cut = self._leave_block(kind)  # if so, raise LostError in place of the cancellation
+        await self._exit(cut, None if cut else kind)
+
+    async def _exit(self, cut: bool, kind: type[BaseException] | None, *_: object) -> None:
         try:
             await self.release(timeout=self._grace())
         except RaftLockError as err:
-            self._raise_or_log(kind, err)
+            self._raise_or_log(kind, err, cut)
 
     def _leave_block(self, kind: type[BaseException] | None) -> bool:
         block, self._block = self._block, None
@@ -208,12 +211,12 @@ class AsyncLocks(tuple[AsyncLock, ...]):
     ) -> None:
         """Release all locks, each as AsyncLock.__aexit__ does."""
         try:
-            if self and self[0]._leave_block(kind):
+            if cut := bool(self) and self[0]._leave_block(kind):
                 kind = exc = trace = None
             start_releases(self)
             stack = contextlib.AsyncExitStack()
             for lock in self:
-                stack.push_async_exit(lock)
+                stack.push_async_exit(functools.partial(lock._exit, cut))
             await stack.__aexit__(kind, exc, trace)
         except BaseException:
             start_releases(self)  # Ctrl-C may have come before the releases were started

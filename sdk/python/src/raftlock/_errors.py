@@ -77,7 +77,8 @@ class StaleTokenError(RaftLockError):
 class LostError(RaftLockError):
     """This handle no longer holds the lock, and never will again.
 
-    Stop the work that the lock protected. To continue, take the lock again.
+    Stop the work that the lock protected. Its writes may have been committed, so repeat it only with a key
+    against repeats (see docs/errors.md).
     """
 
     reason, text = "LOST", "lock lost"

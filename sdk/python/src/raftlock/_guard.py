@@ -16,8 +16,8 @@ from typing import Any, TypeVar, cast
 
 from raftlock._deferred import is_deferred
 from raftlock._errors import ForkedError, InvalidError, StaleTokenError
-from raftlock._late_work import LateWork
 from raftlock._mutex import new_mutex, non_reentrant
+from raftlock._results import Result
 from raftlock._threads import pool_for
 from raftlock._turns import POLL_EVERY, Turns, Write
 
@@ -81,7 +81,6 @@ class Guard:
             raise TypeError(f"path must be the path of a file, or ':memory:', got {path!r}")
         self._path = ":memory:" if path == ":memory:" else os.path.realpath(os.fsdecode(path))
         self._closed = False
-        self._late_work = LateWork()
         _notice_fork()
         with non_reentrant(_guards_mu):
             twins = (guard._state for guard in _guards if guard._path == self._path != ":memory:")
@@ -112,7 +111,7 @@ class Guard:
         return _Writing(
             functools.partial(self._writing, resource, token),
             functools.partial(self._async_writing, resource, token),
-            lambda result: self._late_work.check(result, "guard", resource),
+            resource,
         )
 
     @contextlib.contextmanager
@@ -200,11 +199,11 @@ class _Writing:
         self,
         begin: Callable[[], contextlib.AbstractContextManager[None]],
         async_begin: Callable[[], contextlib.AbstractAsyncContextManager[None]],
-        check_result: Callable[[object], None],
+        resource: str,
     ) -> None:
         self._begin = begin
         self._async_begin = async_begin
-        self._check_result = check_result
+        self._resource = resource
         self._blocks: list[contextlib.AbstractContextManager[None]] = []  # one at most: blocks are serialized
         self._async_blocks: list[contextlib.AbstractAsyncContextManager[None]] = []
 
@@ -225,17 +224,23 @@ class _Writing:
         await self._async_blocks.pop().__aexit__(*error)
 
     def __call__(self, function: F) -> F:
-        """Guard each call of a function. A call that returns a coroutine or generator raises TypeError."""
+        """Guard each call of a function, and wait for the futures that it returns.
+
+        A call that returns a coroutine or generator raises TypeError.
+        """
 
         @functools.wraps(function)
         def call(*args: Any, **kwargs: Any) -> Any:
             with self._begin():
                 result = function(*args, **kwargs)
+                parts = Result(result, f"the guard of {self._resource!r}", consume=False)
+                parts.refuse_blocked_futures()
+                parts.wait()
             if is_deferred(result):
                 if isinstance(result, Coroutine):
                     result.close()
                 raise TypeError(f"writing cannot guard {result!r}, which runs later; use a with block in it")
-            self._check_result(result)
+            parts.refuse_lazy()
             return result
 
         return cast(F, call)

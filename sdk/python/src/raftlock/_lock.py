@@ -38,6 +38,7 @@ GRACE = 5.0
 CANCEL_WAIT = 0.5
 
 _ONE_BLOCK = "take the lock anew for each block, as in `with client.lock(name):`"
+RAN_TO_ITS_END = "The work ran to its end, so its writes may have been committed."
 
 # Steps is a blocking operation written as a generator: it yields (event, timeout), and receives
 # whether the event was set.
@@ -300,15 +301,17 @@ class BaseHandle:
         """How many seconds the end of a with block waits for the release."""
         return min(GRACE, self._session.core.ttls.current / SECOND)
 
-    def _raise_or_log(self, kind: type[BaseException] | None, err: RaftLockError) -> None:
+    def _raise_or_log(self, kind: type[BaseException] | None, err: RaftLockError, cut: bool = False) -> None:
         """Raise or log err, the error of the release at the end of a with block.
 
         kind is the type of the block's own exception, or None. A lost lock is raised only if kind is None, so
-        that it never hides the block's exception.
+        that it never hides the block's exception. cut: the loss has cancelled the block.
         """
         if not isinstance(err, (LostError, SessionEndedError)):
             log.warning("release of lock %r continues in the background: %s", self.name, err)
         elif kind is None:
+            if not cut:
+                err._set_detail(f"{err.detail}. {RAN_TO_ITS_END}")
             raise err
 
     def _forked(self) -> bool:
@@ -452,10 +455,9 @@ class Lock(BaseHandle):
     ) -> None:
         """Release the lock, unless the block has already done so.
 
-        If the block ended without an exception but the lock was lost, this raises LostError.
-        Other errors of the release (no agent answers, for example) are only logged: the
-        work of the block is done, and the release is repeated until it is applied or the
-        lease has ended.
+        If the block ended without an exception but the lock was lost, this raises LostError. The block's
+        writes may have been committed all the same. Other errors of the release (no agent answers, for
+        example) are only logged: the release is repeated until it is applied or the lease has ended.
         """
         if self._forked():
             return

@@ -41,7 +41,7 @@ def own_hold_causes(caller: object) -> str:
         " or this call is nested and needs reentrant=True"
     )
     if isinstance(caller, threading.Thread):
-        return f"{causes}; asyncio's tasks share threads and would all get in, so they need AsyncClient"
+        return f"{causes}; asyncio's tasks share threads, so they need AsyncClient"
     return causes
 
 

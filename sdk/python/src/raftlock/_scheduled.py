@@ -19,16 +19,16 @@ from raftlock._aio import AsyncClient
 from raftlock._aio_lock import _Block
 from raftlock._checks import check_flags, check_name
 from raftlock._client import DEFAULT_TTL, Client
-from raftlock._clock import SECOND, to_seconds
+from raftlock._clock import SECOND
 from raftlock._core.ttls import TTL_MAX
 from raftlock._deferred import _layers, is_async, is_deferred, is_instance, may_defer
-from raftlock._errors import HeldError, InvalidError, LostError, RaftLockError
+from raftlock._errors import HeldError, LostError, RaftLockError
 from raftlock._lock import Lock
 from raftlock._log import log
-from raftlock._terms import HOLD_AT_LEAST_MAX, maximum_nanos
+from raftlock._results import Result
+from raftlock._terms import maximum_nanos, minimum_seconds
 from raftlock._threads import clean_up
 from raftlock._timeouts import time_limit
-from raftlock._units import warn_if_tiny
 from raftlock._work import Work
 
 P = ParamSpec("P")
@@ -87,7 +87,10 @@ def scheduled(
 
     The job can be async, or a generator, also behind other decorators. If it returns an awaitable, a
     future, a generator or an async generator, the lock is held until that has finished, or is closed
-    or garbage-collected. If such a job is skipped, you can still await its result, or iterate over it,
+    or garbage-collected. So it is for a list of futures, a thread or a child process. A list of coroutines
+    or generators raises TypeError.
+
+    If an async job or a generator is skipped, you can still await its result, or iterate over it,
     provided that the other decorators use functools.wraps. Only an async function takes the lock
     without blocking the event loop. A job cannot be a contextlib.contextmanager: that raises TypeError.
 
@@ -120,15 +123,12 @@ def scheduled(
     """
     check_name(name)
     check_flags(release_on_error=release_on_error)
-    if not 0 <= to_seconds("at_least", at_least) <= HOLD_AT_LEAST_MAX:
-        raise InvalidError(f"at_least must be 0 to {HOLD_AT_LEAST_MAX} seconds, got {at_least!r}")
+    minimum_seconds("at_least", at_least)
     if timeout is ...:
         timeout = None if at_least else _TIMEOUT_WITHOUT_MINIMUM  # try_lock derives it from at_least
     limit = time_limit(timeout)
     # A session survives an outage of four fifths of its TTL.
     ttl = max(DEFAULT_TTL, min(maximum_nanos("at_most", at_most) * 5 / 4, TTL_MAX) / SECOND)
-    warn_if_tiny("at_most", to_seconds("at_most", at_most))
-    warn_if_tiny("at_least", to_seconds("at_least", at_least))
 
     def decorate(job: Callable[..., Any]) -> Callable[..., Any]:
         if not callable(job):
@@ -157,7 +157,8 @@ def scheduled(
                     result = job(*args, **kwargs)
                 if is_deferred(result) or is_instance(result, concurrent.futures.Future):
                     return run.follow(result)
-            run.end()
+                parts = run.parts_of(result)
+            run.end_after(parts)
             return result
 
         @functools.wraps(job)
@@ -244,6 +245,7 @@ class _Run:
     def follow(self, work: Any) -> Any:
         """Wrap the future, coroutine or generator that the job returned, to hold the lock until it ends."""
         if isinstance(work, asyncio.Future | concurrent.futures.Future):
+            self.work.awaits_result()
             work.add_done_callback(lambda _: self._future_done(work))
             return work
         if inspect.isawaitable(work):
@@ -269,12 +271,34 @@ class _Run:
             # such as database clients.
             if is_instance(result, _WORK):
                 return self.follow(result)
-        await clean_up(self.end)
+            parts = self.parts_of(result)
+        await clean_up(lambda: self.end_after(parts))
         return result
 
     def _future_done(self, future: asyncio.Future[Any] | concurrent.futures.Future[Any]) -> None:
         # Read the exception only for release_on_error: reading it stops asyncio from logging it.
         error = future.exception() if self._release_on_error and not future.cancelled() else None
+        self._end_unseen(error)
+
+    def parts_of(self, result: object) -> Result:
+        """Look for unfinished work in any other result, such as a list of futures."""
+        return Result(result, f"lock {self._held.name!r}", consume=self._release_on_error)
+
+    def end_after(self, parts: Result) -> None:
+        """Release the lock when these parts have ended. As with one future, the caller need not wait."""
+
+        def follow() -> None:
+            parts.wait(unless=self._held.lost.is_set)
+            self._end_unseen(parts.error)
+
+        if parts.is_running():
+            self.work.awaits_result()
+            threading.Thread(target=follow, name="raftlock-result", daemon=True).start()
+        else:
+            self.end(parts.error)
+        parts.refuse_lazy()
+
+    def _end_unseen(self, error: BaseException | None) -> None:
         try:
             self.end(error)
         except RaftLockError as err:

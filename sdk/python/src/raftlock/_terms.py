@@ -11,8 +11,9 @@ from raftlock._core.ttls import NEVER
 from raftlock._errors import InvalidError
 from raftlock._proto import session_pb2 as pb
 from raftlock._timeouts import time_limit
-from raftlock._units import warn_if_tiny
 
+# A shorter minimum time, in seconds, has the wrong unit, and would let a job run on several hosts.
+HOLD_AT_LEAST_MIN = 0.001
 # These are limits of the cluster.
 PERMITS_MAX = 4096
 HOLD_AT_LEAST_MAX = 366 * 24 * 3600  # seconds
@@ -41,19 +42,25 @@ def make_terms(
         permits = check_int("permits", permits, 1, PERMITS_MAX)
         if shared:
             raise InvalidError(f"permits={permits} cannot be combined with shared=True")
-    least = to_seconds("hold_at_least", hold_at_least)
-    if not 0 <= least <= HOLD_AT_LEAST_MAX:  # also refuses NaN
-        raise InvalidError(f"hold_at_least must be 0 to {HOLD_AT_LEAST_MAX} seconds, got {hold_at_least!r}")
+    least = minimum_seconds("hold_at_least", hold_at_least)
     if shared and least:
         raise InvalidError(f"hold_at_least={hold_at_least!r} cannot be combined with shared=True")
     at_most = 0 if hold_at_most is None else maximum_nanos("hold_at_most", hold_at_most)
-    warn_if_tiny("hold_at_least", least)
-    warn_if_tiny("hold_at_most", at_most / SECOND)
     if not shared and permits is None and not least:
         return Terms(None, at_most) if at_most else _ORDINARY
     mode = pb.MODE_SHARED if shared else pb.MODE_EXCLUSIVE if permits is None else pb.MODE_PERMIT
     message = pb.Terms(mode=mode, permits=permits or 0, least_nanos=round(least * SECOND))
     return Terms(message, at_most)
+
+
+def minimum_seconds(parameter: str, time: float | timedelta) -> float:
+    """Check a minimum time, and return it in seconds."""
+    seconds = to_seconds(parameter, time)
+    if seconds != 0 and not HOLD_AT_LEAST_MIN <= seconds <= HOLD_AT_LEAST_MAX:  # also refuses NaN
+        raise InvalidError(
+            f"{parameter} must be 0, or {HOLD_AT_LEAST_MIN} to {HOLD_AT_LEAST_MAX} seconds, got {time!r}"
+        )
+    return seconds
 
 
 def maximum_nanos(parameter: str, given: float | timedelta) -> int:

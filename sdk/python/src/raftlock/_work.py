@@ -6,6 +6,7 @@ Elections and scheduled jobs, with threads or asyncio, all make a Work for each 
 from __future__ import annotations
 
 import contextlib
+import functools
 import math
 import threading
 import time
@@ -13,6 +14,7 @@ from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from logging import WARNING
 
+from raftlock._core.records import KEPT, State
 from raftlock._errors import NotHeldError
 from raftlock._event import Event
 from raftlock._lock import Lock
@@ -22,7 +24,7 @@ from raftlock._timeouts import time_limit
 
 # The default of how many seconds close and resign wait for the work.
 DEFAULT_GRACE = 5.0
-# After how many seconds there is a warning about work that should have stopped.
+# After how many seconds there is a warning about work that should have stopped, or whose result still runs.
 OVERDUE_AFTER = 10.0
 
 # The work that this thread or task belongs to. The innermost comes last.
@@ -62,11 +64,12 @@ class Work:
         self.lock = lock
         self.told = Event()  # the work must stop
         self.over = Event()  # it has returned, or its grace has ended
+        self.freed = Event()  # it has returned, or its lock has ended; only its own thread sets this
         self.dismissed = False  # the client was closed, or somebody else has called resign
         self._works = works
         self.cancelled: Callable[[], bool] = lambda: False  # whether the caller has cancelled its task
         self._returned = False
-        self._cut_short = False  # see give_up
+        self._result_overdue_at = math.inf  # see awaits_result
         self._grace_ends = math.inf
         self._news = Event()  # wakes the thread
         self._thread = threading.Thread(target=self._supervise, name="raftlock-work", daemon=True)
@@ -86,10 +89,26 @@ class Work:
             return
         self._returned = True
         self._works.discard(self)
+        if self._grace_ends < math.inf:
+            self._release_if_kept()
         self.tell()  # whatever the function has left running
         self.over.set()
         if self._others_can_run() and self._thread.is_alive():
             self._thread.join()
+
+    def _release_if_kept(self) -> None:
+        session, hold = self.lock._session, self.lock._hold
+        release = functools.partial(session.core.locking.release, hold, entry=KEPT)
+        session.apply(lambda: KEPT in hold.entries and release(), (hold, KEPT))
+
+    def awaits_result(self) -> None:
+        """Note that the function has returned something that still runs, and so is part of the work."""
+        self._result_overdue_at = time.monotonic() + OVERDUE_AFTER
+        self._news.set()
+
+    def keeps_lock(self) -> bool:
+        """Whether the work still runs, and its lock is still taken."""
+        return not self._returned and self.lock._hold.state is State.HELD
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
@@ -119,7 +138,7 @@ class Work:
         self._news.set()
 
     def stop_within(self, grace: float) -> None:
-        """Tell the work to stop, and release its lock if it has not returned after `grace` seconds."""
+        """Tell the work to stop, and make its handle invalid if it has not returned after `grace` seconds."""
         self.dismissed = self.dismissed or not self.is_calling()
         self._grace_ends = min(self._grace_ends, time.monotonic() + grace)
         self.tell()
@@ -128,10 +147,19 @@ class Work:
         """Return how long to wait for `over` after stop_within. The thread that sets it may be late."""
         return time_limit(max(self._grace_ends - time.monotonic(), 0) + 1)
 
-    def give_up(self) -> None:
-        """Call this between the wait for `over` and the release, so that a late thread still warns."""
-        if not self.over.is_set() and self.lock.valid():
-            self._cut_short = True
+    def end_grace(self) -> None:
+        """Make the handle invalid, and keep the lock. Call this after a wait for `over`, which can fail."""
+        if self.over.is_set() or self.lock._forked():
+            return
+        with self.lock._session.mutex:
+            kept = not self._returned and self.lock._session.core.locking.keep(self.lock._hold)
+        if kept:
+            log_later(
+                WARNING,
+                "the work under lock %r did not return within the grace; the lock stays taken until it does",
+                self.lock.name,
+            )
+        self.over.set()
 
     def _supervise(self) -> None:
         try:
@@ -141,22 +169,30 @@ class Work:
 
     def _keep_times(self) -> None:
         name, overdue_at = self.lock.name, math.inf
-        said_revoked = said_overdue = grace_ended = False
+        said_revoked = said_overdue = False
         while True:
             self._news.clear()
             now, returned = time.monotonic(), self._returned
             if self.lock.revoked.is_set() and not said_revoked:
                 said_revoked = True
                 log_later(WARNING, "lock %r was %s; its work must stop", name, self.lock._hold.revocation())
-            if not grace_ended and (self._cut_short or (now >= self._grace_ends and not returned)):
-                grace_ended = True
-                was_held = self.lock.valid() or self._cut_short
-                self.lock.start_release()
-                if was_held:
-                    log_later(WARNING, "releasing lock %r, whose work did not return within the grace", name)
-                self.over.set()
+            if now >= self._grace_ends:
+                self.end_grace()
+                if said_revoked and not self.lock._forked():
+                    self._release_if_kept()
+            if not (self.keeps_lock() or self.freed.is_set() or self.lock._forked()):
+                self.freed.set()
             if returned:
                 return
+            if now >= self._result_overdue_at:
+                self._result_overdue_at = math.inf
+                log_later(
+                    WARNING,
+                    "the work under lock %r has returned a result that is still running after %g s; the lock"
+                    " stays taken until it ends",
+                    name,
+                    OVERDUE_AFTER,
+                )
             must_stop = self.told.is_set() or self.cancelled()
             overdue_at = min(overdue_at, now + OVERDUE_AFTER) if must_stop else math.inf
             if now >= overdue_at and not said_overdue:
@@ -168,4 +204,5 @@ class Work:
                     OVERDUE_AFTER,
                 )
             # Nothing announces the cancellation of a task, so look every second.
-            self._news.wait(min([1.0, *(at - now for at in (self._grace_ends, overdue_at) if at > now)]))
+            times = self._grace_ends, overdue_at, self._result_overdue_at
+            self._news.wait(min([1.0, *(at - now for at in times if at > now)]))

@@ -15,6 +15,8 @@ from importlib import metadata
 from typing import Any
 
 from raftlock import AsyncClient, AsyncLock, Client, Lock
+from raftlock._client import _end_sessions
+from raftlock._lock import GRACE
 
 __all__ = ["Agent"]
 
@@ -105,7 +107,9 @@ class Agent:
         with contextlib.suppress(RuntimeError):
             self.reconnect()
         while self._clients:
-            self._clients.pop().close()
+            client = self._clients.pop()
+            client.close()
+            _end_sessions(client._sessions.sessions, GRACE)  # hung work would keep them into the next test
 
     def close(self) -> None:
         """Close the clients, and stop the agent. Calling it again does no harm."""

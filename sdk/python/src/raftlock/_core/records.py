@@ -10,6 +10,9 @@ from raftlock._core.ttls import NEVER
 from raftlock._event import Event
 from raftlock._proto import session_pb2 as pb
 
+# The entry that keeps a lock taken after its handles have become invalid. See Locking.keep.
+KEPT = object()
+
 
 class State(enum.Enum):
     """The state of an acquire and of the lock that it got."""
@@ -69,6 +72,7 @@ class Hold:
         self.blocks: dict[object, object] = {}  # entry -> the with block that is using that handle
         # A weak reference to the thread or task that took the lock, and may enter it again.
         self.owner: Callable[[], object] | None = None
+        self.entrants: dict[object, object] = {}  # entry -> the Entrant that got that handle from Client
         self.owner_id = 0  # see Granted
         # The same for the one that asked for it. They differ if the call ran as a task, as in wait_for.
         self.caller: Callable[[], object] | None = None
@@ -78,7 +82,7 @@ class Hold:
         self.handle: object = None  # a weak reference that notices if the first handle is dropped
 
         self.release: Request | None = None
-        self.err: BaseException | None = None  # why the hold ended; None after a normal release
+        self.err: BaseException | None = None  # why the hold or its handles ended; None after a release
 
     @property
     def lease_end(self) -> int:
