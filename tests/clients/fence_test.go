@@ -52,7 +52,7 @@ func nodePostgresMistakes(r reader, e example) {
 		r.write(e.file, strings.NewReplacer(edits...).Replace(e.source))
 		r.start(e).exits(1, message)
 	}
-	fails(noFence, "await db.query('BEGIN');", "")
+	fails("protects nothing outside a transaction", "await db.query('BEGIN');", "")
 	fails(noFence, insert, "await pool.query('INSERT")
 
 	// After the idle limit, the write fails in the ordinary way. Without the listener, the process dies before it.

@@ -93,8 +93,8 @@ func followDjango(p *project) {
 
 	p.env = append(p.env, "LINE=a")
 	p.writeChanged("report.py", code[1], "transaction.atomic(db), ", "")
-	p.fails(run, "protects nothing outside a transaction")
-	p.fails("BINDING=server "+run, noFence)
+	p.fails(run, noTransaction)
+	p.fails("BINDING=server "+run, noTransaction)
 	p.fails(django+"flush --no-input --traceback", `TRUNCATE on "reports" has no fence`)
 }
 
@@ -188,7 +188,7 @@ func followPgx(p *project) {
 	p.succeeds(build)
 	p.losesAnUpdate(p.pg, "./app")
 	p.writeChanged("report.go", code[1], "tx.Exec", "pool.Exec")
-	p.fails(build+"./app", noFence)
+	p.fails(build+"./app", noTransaction)
 }
 
 func followSpring(p *project) {
@@ -215,7 +215,7 @@ func followSpring(p *project) {
 	p.succeeds(build)
 	p.losesAnUpdate(p.pg, run)
 	p.writeChanged("Reports.java", code[1], "transactions.executeWithoutResult(status -> write(lock.token(), line))", "write(lock.token(), line)")
-	p.fails(build+run, noFence)
+	p.fails(build+run, noTransaction)
 
 	// This comes last, because the lock then stays taken for its minimum time.
 	p.succeeds("java Report " + url + " | grep 'committed with token'")

@@ -17,6 +17,13 @@ func TestMySQL(t *testing.T) {
 	t.Run("names", func(t *testing.T) { checkNames(t, s) })
 	t.Run("transactions", func(t *testing.T) { checkTransactions(t, s) })
 	t.Run("autocommit off", func(t *testing.T) { s.connect(t).run("SET autocommit = 0;" + s.fence(t.Name(), 1) + "COMMIT;") })
+	t.Run("autocommit with parameters", func(t *testing.T) {
+		c := s.connect(t)
+		c.run("PREPARE p FROM '/* a comment */ CALL raftlock_fence(?, CAST(? AS UNSIGNED))'; SET @name = 'prepared', @token = 1;")
+		c.expect("25P01", "EXECUTE p USING @name, @token;")
+		c.run("BEGIN; EXECUTE p USING @name, @token; COMMIT;")
+		c.expect("25P01", "EXECUTE p USING @name, @token;")
+	})
 	t.Run("character sets", func(t *testing.T) {
 		c := s.connect(t)
 		c.run(s.alone("für", 2))

@@ -18,6 +18,8 @@ func TestPostgres(t *testing.T) {
 	stalls := group{t: t}
 	defer stalls.Wait()
 	t.Run("names", func(t *testing.T) { checkNames(t, direct) })
+	t.Run("autocommit", func(t *testing.T) { checkAutocommit(t, direct, pooled) })
+	t.Run("installation in use", func(t *testing.T) { checkInstallationInUse(t, direct) })
 	t.Run("schemas", func(t *testing.T) { checkSchemas(t, direct) })
 	t.Run("lost table", func(t *testing.T) { checkLostTable(t, direct) })
 	t.Run("moved fence", func(t *testing.T) { checkMovedFence(t, direct) })

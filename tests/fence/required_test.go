@@ -206,7 +206,7 @@ func checkUpgrade(t *testing.T, s store) {
 		GRANT USAGE ON SCHEMA upgraded TO worker;
 		GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA upgraded TO worker;
 		GRANT SELECT, INSERT, UPDATE ON raftlock_tokens, plain TO worker;`)
-	worker.run(s.alone("report", 5) + "BEGIN;" + fenceOrder(1))
+	worker.run(s.alone("report", 5) + s.alone("order-1", 5) + "BEGIN;" + fenceOrder(1))
 
 	owner.run(source(t, postgres) + protectedTables + "GRANT SELECT, UPDATE ON reports TO worker;")
 	worker.run("INSERT INTO plain VALUES (1); COMMIT; INSERT INTO plain VALUES (2);")

@@ -32,6 +32,7 @@
 DO $install$
 DECLARE
   callers_path text := current_setting('search_path');
+  callers_lock_timeout text := current_setting('lock_timeout');
   fence_schema regnamespace;
   moved text;
   installed_here text[];
@@ -49,7 +50,7 @@ BEGIN
     IF fence_schema IS NOT NULL THEN
       RAISE SQLSTATE '55000' USING MESSAGE = concat('the fence has moved to the schema ', fence_schema,
         ', and a new table here would accept stale tokens: move the fence back. To keep it there, move the table and ',
-        'all three raftlock functions, and install with search_path = ', fence_schema,
+        'all raftlock functions, and install with search_path = ', fence_schema,
         '. After that, you can also install a separate fence here');
     END IF;
     SELECT pronamespace INTO fence_schema FROM pg_proc
@@ -92,6 +93,7 @@ BEGIN
       RAISE SQLSTATE 'RL002' USING MESSAGE = 'the token must be a whole number from 1 to 2^53, got ' || coalesce(mine::text, '<NULL>');
     ELSIF (idle BETWEEN '1 millisecond' AND '24 days') IS NOT TRUE THEN
       RAISE SQLSTATE 'RL002' USING MESSAGE = 'the idle time must be from 1 millisecond to 24 days, got ' || coalesce(idle::text, '<NULL>');
+    -- This cheap test also works for a stored token. For a new one, raftlock_not_alone finds the other forms of a call.
     ELSIF statement_timestamp() = transaction_timestamp() -- in the pattern, a tilde stands for a backslash
         AND current_query() ~* replace('^~s*select~s+(~w+[.]|)raftlock_fence~s*[(]([^()'']|''[^'']*'')*[)][~s;]*~Z', '~', chr(92)) THEN
       RAISE SQLSTATE '25P01' USING MESSAGE = 'raftlock_fence protects nothing outside a transaction: send BEGIN first';
@@ -117,6 +119,12 @@ BEGIN
       END IF;
       INSERT INTO raftlock_tokens AS t (resource, token) VALUES (name, mine)
         ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE t.token < excluded.token;
+      -- Tell raftlock_not_alone of this statement's first new token. That must follow the write,
+      -- because after SET CONSTRAINTS ALL IMMEDIATE the trigger runs there, and not at the commit.
+      IF starts_with(current_setting('raftlock.new_token', true), statement_timestamp()::text) IS NOT TRUE THEN
+        ignored := set_config('raftlock.new_token', concat(statement_timestamp(), ' ', mine::bigint, ' ', name), true);
+        ignored := set_config('raftlock.new_token_query', current_query(), true);
+      END IF;
     ELSIF highest = mine AND NOT pg_try_advisory_xact_lock_shared(resource_lock) THEN
       -- A new holder has come. If it has to retry, this pause lets it go first.
       PERFORM pg_sleep(0.5);
@@ -140,6 +148,49 @@ BEGIN
       ignored := set_config(setting, marks || mark, true);
     END IF;
   END $fence$;
+
+  -- A trigger that refuses the commit of a statement that has only stored a new token. Until the commit,
+  -- a statement with parameters looks the same under autocommit as in a transaction.
+  CREATE OR REPLACE FUNCTION raftlock_not_alone() RETURNS trigger
+  LANGUAGE plpgsql SET search_path FROM CURRENT AS $alone$
+  DECLARE
+    code text;
+  BEGIN
+    IF current_setting('raftlock.new_token', true) IS DISTINCT FROM concat(statement_timestamp(), ' ', NEW.token, ' ', NEW.resource) THEN
+      RETURN NULL; -- another statement has followed, such as COMMIT
+    END IF;
+    -- Remove comments, strings and quoted names. In the patterns, a tilde stands for a backslash.
+    code := regexp_replace(replace(lower(current_setting('raftlock.new_token_query')), '"raftlock_fence"', ' raftlock_fence'),
+      replace('--[^~n~r]*|/[*]([^*]|[*]+[^*/])*[*]+/|~me''([^''~~]|~~.|'''')*''|''[^'']*''|"[^"]*"|[$]~w*[$][^$]*[$]~w*[$]', '~', chr(92)), ' ', 'g');
+    -- Accept what writes, what ends its own transaction, and a function that calls the fence: it may have had nothing to write.
+    IF code ~ replace('~m(insert|update|delete|merge)~M|;~s*(commit|end|prepare~s+transaction|set~s+constraints)~M', '~', chr(92))
+        OR code !~ replace('~mraftlock_fence~M|^~s*execute~M', '~', chr(92)) THEN
+      RETURN NULL;
+    END IF;
+    -- Accept a call of any function that may write. PostgreSQL's own objects have OIDs below 16384.
+    IF EXISTS (SELECT FROM pg_proc WHERE provolatile = 'v' AND oid >= 16384 AND proname <> 'raftlock_fence' AND proname = ANY (ARRAY(
+        SELECT rtrim(calls[1], ' (')::name FROM regexp_matches(code, '[a-z0-9_]+ *[(]', 'g') AS calls))) THEN
+      RETURN NULL;
+    END IF;
+    -- The locks show whether the transaction has used another table, as in a pipeline. They are slow to read, so they come last.
+    IF NOT EXISTS (SELECT FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'relation' AND mode <> 'SIReadLock'
+        AND (relation >= 16384 OR mode <> 'AccessShareLock')
+        AND relation <> TG_RELID AND relation NOT IN (SELECT indexrelid FROM pg_index WHERE indrelid = TG_RELID)) THEN
+      RAISE SQLSTATE '25P01' USING MESSAGE = 'raftlock_fence protects nothing outside a transaction: send BEGIN first';
+    END IF;
+    RETURN NULL;
+  END $alone$;
+
+  IF NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = 'raftlock_tokens'::regclass AND tgname = 'raftlock_not_alone') THEN
+    -- This waits for open transactions with a new token, and all new holders wait behind it.
+    PERFORM set_config('lock_timeout', coalesce(nullif(callers_lock_timeout, '0'), '2s'), true);
+    BEGIN
+      CREATE CONSTRAINT TRIGGER raftlock_not_alone AFTER INSERT OR UPDATE ON raftlock_tokens
+        INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION raftlock_not_alone();
+    EXCEPTION WHEN duplicate_object THEN -- another installation has committed since the snapshot
+    END;
+    PERFORM set_config('lock_timeout', callers_lock_timeout, true);
+  END IF;
 
   -- A trigger that refuses a write unless raftlock_fence has left its mark in this transaction.
   -- Its arguments are the resource, or a prefix and the column whose value completes each row's resource.
