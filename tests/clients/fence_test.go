@@ -23,6 +23,10 @@ func fenceWrite(r reader, s section) {
 	r.terminal(`psql -c "BEGIN; SELECT raftlock_fence('report', 9007199254740992); COMMIT"`).exits(0)
 	r.start(e).exits(1, "the token is stale$")
 	r.terminal(`psql --no-psqlrc -At -c "SELECT line FROM reports"`).exits(0, `\Aall is well\n\z`)
+
+	if r.pauses != nil { // that section goes on with this database
+		handleRequests(r, readSection(r.t, guide(r.client), "Handle a request"))
+	}
 }
 
 // withPostgres gives the reader an empty database, as an ordinary user. JDBC needs TCP.

@@ -30,6 +30,7 @@ func TestGoGuide(t *testing.T) {
 		client: "go",
 		env:    []string{"GOWORK=off", "GOFLAGS=" + os.Getenv("GOFLAGS") + " -trimpath -vet=off -ldflags=-w"},
 		edits:  []string{"lib/pq", "lib/pq@v1.12.3"},
+		pauses: goPauses,
 	})
 }
 
@@ -47,7 +48,8 @@ func TestPythonGuide(t *testing.T) {
 			"PYTHONUNBUFFERED=", "PYTHONPATH=" + site, "PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX=",
 			"PIP_DISABLE_PIP_VERSION_CHECK=1", "PIP_CONSTRAINT=../raftlock/sdk/python/requirements/dev.txt",
 		},
-		edits:    []string{"python3", python, "pip install", "pip install --no-compile", "psycopg", "psycopg==3.3.9"},
+		edits:    []string{"python3", python, "pip install flask", "pip install --no-compile flask==3.1.3", "pip install", "pip install --no-compile", "psycopg", "psycopg==3.3.9"},
+		pauses:   pythonPauses,
 		mistakes: pythonPostgresMistakes,
 	})
 }

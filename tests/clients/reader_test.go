@@ -22,6 +22,8 @@ type language struct {
 	sigtermStatus int
 	// mistakes tries variations of the program that fences a write. It may be nil.
 	mistakes func(reader, example)
+	// pauses are pairs of old and new text that add pauses to the request handler, if the guide has one.
+	pauses []string
 }
 
 // A reader follows a guide in a directory beside the clone.
