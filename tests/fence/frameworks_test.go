@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 )
 
 // TestFrameworks installs the fence with each stack's migration tool, runs its recipe with one caller and
@@ -233,6 +234,20 @@ func followMariaDB(p *project) {
 		p.refusesAtOnce(p.maria, program, "while a transaction is in progress")
 	}
 	p.losesNoUpdate(p.maria, afterAQuery+" COMMIT")
+	p.succeeds(`LINE=a java Caller "SET wait_timeout = 500" | grep -x 'wait_timeout 500'`)
+
+	// The idle limit does not apply to the wait for the lock, but ends a stalled transaction.
+	brief := p.changed(code, "wait_timeout = 10", "wait_timeout = 2")
+	p.write("Report.java", brief)
+	b := p.blockCallers()
+	b.queue("java Report.java")
+	<-time.After(3 * time.Second)
+	b.release()
+	p.emptyReport(p.maria)
+	p.writeChanged("Report.java", brief, "db.commit();", "Thread.sleep(4000); db.commit();")
+	p.fails("java Report.java", "SQLNonTransientConnectionException")
+	p.hasLine(p.maria, "reports", "", "a stall")
+
 	p.writeChanged("Report.java", code, "SET TRANSACTION READ WRITE", "DO 0")
 	p.succeeds(build)
 	p.losesAnUpdate(p.maria, afterAQuery)

@@ -25,7 +25,7 @@ func followJPA(p *project, boot string) {
 
 	stop := p.startJPA(code, "")
 	p.changesUntilStale(p.pg, request+"after-a-query", "a", staleToken)
-	for _, way := range []string{"first", "after-a-query", "with-a-proxy", "with-an-empty-proxy", "outside-a-request"} {
+	for _, way := range []string{"first", "after-a-query", "after-a-read-only-query", "with-a-proxy", "with-an-empty-proxy", "outside-a-request"} {
 		p.losesNoUpdate(p.pg, request+way)
 	}
 	for _, way := range []string{"in-a-transaction", "with-an-unsaved-report", "with-an-unsaved-note"} {

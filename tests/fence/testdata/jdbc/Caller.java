@@ -14,6 +14,9 @@ public final class Caller {
         statement.execute(sql);
       }
       Report.addLine(client, db, System.getenv("LINE"));
+      var limit = statement.executeQuery("SELECT @@wait_timeout");
+      limit.next();
+      System.out.println("wait_timeout " + limit.getInt(1));
     }
   }
 }

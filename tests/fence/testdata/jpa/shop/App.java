@@ -2,12 +2,14 @@ package shop;
 
 import com.github.raftlock.Client;
 import jakarta.persistence.EntityManagerFactory;
+import jakarta.persistence.QueryHint;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.concurrent.FutureTask;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.data.jpa.repository.JpaRepository;
+import org.springframework.data.jpa.repository.QueryHints;
 import org.springframework.http.ResponseEntity;
 import org.springframework.transaction.support.TransactionTemplate;
 import org.springframework.web.bind.annotation.ExceptionHandler;
@@ -15,7 +17,10 @@ import org.springframework.web.bind.annotation.PathVariable;
 import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.RestController;
 
-interface ReportRepository extends JpaRepository<Report, Integer> {}
+interface ReportRepository extends JpaRepository<Report, Integer> {
+  @QueryHints(@QueryHint(name = "org.hibernate.readOnly", value = "true"))
+  Report findReadOnlyById(int id);
+}
 
 interface NoteRepository extends JpaRepository<Note, Integer> {}
 
@@ -50,6 +55,10 @@ public class App {
       case "first" -> recipe.addLine(line);
       case "after-a-query" -> {
         reports.findById(1).orElseThrow();
+        recipe.addLine(line);
+      }
+      case "after-a-read-only-query" -> {
+        reports.findReadOnlyById(1);
         recipe.addLine(line);
       }
       case "with-a-proxy" -> {
