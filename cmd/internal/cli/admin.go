@@ -217,7 +217,7 @@ Danger: if that agent did found the cluster and returns, there are two clusters.
 		Example:           "  raftlock admin forget-founder 6f1c0ffee0ddf00d6f1c0ffee0ddf00d",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
-		PreRun:            a.warnOfIgnoredSocket,
+		PreRunE:           a.refuseOtherSocket,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := a.call(cmd, func(ctx context.Context, c raftlockv1.AdminClient) error {
 				_, err := c.ForgetFounder(ctx, &raftlockv1.ForgetFounderRequest{ClusterId: args[0]})

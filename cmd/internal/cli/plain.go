@@ -57,6 +57,9 @@ the --request-id with which to repeat the command. See docs/shell.md.`,
 		Args:              oneLock,
 		ValidArgsFunction: g.lockNames,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if a.req.TTL == 0 { // raftlock hold renews its lock, so the agent's default does no harm there
+				return exit(exitcode.Usage, fmt.Errorf("--ttl must be between %v and %v, got 0; to keep a lock for as long as the work takes, use raftlock run", raftlock.TTLMin, raftlock.TTLMax))
+			}
 			a.req.Metadata = a.metadata.mergeAndWarn(cmd, nil)
 			a.chooseRequestID()
 			return a.run(cmd, args[0])
@@ -69,7 +72,7 @@ the --request-id with which to repeat the command. See docs/shell.md.`,
 
 func (a *acquisition) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&a.req.Owner, "owner", "", "holder's name (default: a unique one)")
-	durationVar(f, &a.req.TTL, "ttl", "", plainTTL, "lease duration; with --wait at least 1s; 0 means 30s, not forever")
+	durationVar(f, &a.req.TTL, "ttl", "", plainTTL, "lease duration; with --wait at least 1s")
 	durationVar(f, &a.req.Wait, "wait", "w", 0, "how long to wait for the lock")
 	conflictFlag(f, &a.conflict)
 	f.BoolVarP(&a.quiet, "quiet", "q", false, "do not report a held lock")
@@ -112,7 +115,7 @@ func (a *acquisition) check(cmd *cobra.Command) error {
 	if err := checkPermits(cmd, a.req.Permits); err != nil {
 		return exit(exitcode.Usage, err)
 	}
-	if err := a.terms().Validate(); err != nil {
+	if err := errors.Join(runner.RefusePath(a.req.Lock), a.terms().Validate()); err != nil {
 		return exit(exitcode.Usage, err)
 	}
 	return nil
@@ -127,9 +130,6 @@ func (a *acquisition) run(cmd *cobra.Command, lock string) error {
 	a.req.Lock = lock
 	if err := a.check(cmd); err != nil {
 		return err
-	}
-	if a.req.TTL == 0 {
-		warn(cmd, fmt.Sprintf("--ttl 0 means the default of %v, not forever; pass a TTL between %v and %v", plainTTL, raftlock.TTLMin, raftlock.TTLMax))
 	}
 	ctx, done := interruptible(cmd.Context())
 	defer done()

@@ -18,9 +18,10 @@ const runLong = runPromise + ` RAFTLOCK_TOKEN has the fencing token: send it wit
 store refuse lower ones.
 
 Only COMMAND runs under the lock. Your shell runs what follows |, > or && itself, also if the
-command is skipped. So put the whole job into one script.
+command is skipped. So put the whole job into one script. If it succeeds, the lock is kept for
+the processes that it has left running, for 10 minutes or until --hold-at-most.
 
-Exit status: the command's; 75 if the lock is held (see -E); 76 if it was lost.
+Exit status: the command's; 75 if the lock is held (see -E); 76 if work was stopped, as at a loss.
 See docs/shell-reference.md for the others and for signals, and docs/cron.md for cron.`
 
 // newRun returns the command run. warden is that of [runner.Config].
@@ -87,13 +88,13 @@ func newRun(g *global, warden []string) *cobra.Command {
 	f.IntVar(&cfg.FailureExit, "error-exit-code", notGiven, "one exit status for no agent, no quorum and lock lost")
 	f.CountVarP(&cfg.Quiet, "quiet", "q", "do not report a held lock; -qq: report nothing")
 	durationVar(f, &cfg.TTL, "ttl", "", runner.DefaultTTL, "lease duration; at least 6s to survive a failover")
-	durationVar(f, &cfg.StopTimeout, "stop-timeout", "", 0, "time from SIGTERM to SIGKILL (default: 2s, at most TTL/4), and for leftover processes (default: 5s)")
+	durationVar(f, &cfg.StopTimeout, "stop-timeout", "", 0, "time from SIGTERM to SIGKILL (default: 2s, at most TTL/4), and for what a failed command leaves running (default: 5s)")
 	f.BoolVar(&cfg.SingleChild, "single-child", false, "signal COMMAND alone, which passes signals on, as make and gunicorn do")
 	f.Int32Var(&cfg.Priority, "priority", 0, "queue priority; higher goes first")
 	f.BoolVar(&cfg.Terms.Shared, "shared", false, "take a shared (read) lock")
 	f.IntVar(&cfg.Terms.Permits, "permits", 0, "maximum holders; RAFTLOCK_PERMIT has the permit's number, from 0")
 	durationVar(f, &cfg.Terms.AtLeast, "hold-at-least", "", 0, "keep the lock this long, even after the command; implies --try without --wait")
-	durationVar(f, &cfg.Terms.AtMost, "hold-at-most", "", 0, "stop the command after this time")
+	durationVar(f, &cfg.Terms.AtMost, "hold-at-most", "", 0, "stop the command, and what it has left running, after this time")
 	metadata.addTo(f, "`key=value` for raftlock get")
 	f.BoolVar(&anonymous, "anonymous", false, "hide pid, command, user and started from raftlock get")
 	// Hide the default (-1) from the help: pflag omits a default of "0".

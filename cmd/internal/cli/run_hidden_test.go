@@ -132,9 +132,9 @@ func TestHiddenLeftovers(t *testing.T) {
 			t.Parallel()
 			_, socket := startAgent(t)
 			p := underHidepid(t, socket, "run", "--stop-timeout", "50ms", "a", "--", "sh", "-c",
-				start+` $HIDDEN/sleep 60 >/dev/null 2>&1 & echo $!; while [ -e /proc/$!/stat ]; do sleep 0.01; done`)
+				start+` $HIDDEN/sleep 60 >/dev/null 2>&1 & echo $!; while [ -e /proc/$!/stat ]; do sleep 0.01; done; exit 5`)
 			worker := p.pid()
-			p.exits(0)
+			p.exits(5)
 			p.says(fmt.Sprintf("(%d)", worker))
 			if isRunning(worker) != lives {
 				t.Errorf("it lives: %v; stderr: %s", !lives, p.stderr.String())

@@ -177,7 +177,8 @@ if not os.fork():
 os.read(detached[0], 1)
 if not os.fork():
     os.close(pipe[1])
-    time.sleep(120)`
+    time.sleep(120)
+exit(5)`
 	_, socket := startAgent(t)
 	p := start(t, socket, "run", "--stop-timeout", "300ms", "a", "--", "python3", "-c", job)
 	daemon := p.line()
@@ -186,6 +187,6 @@ if not os.fork():
 		t.Fatal(err)
 	}
 	defer send(t, pid, syscall.SIGKILL)
-	p.exits(0)
+	p.exits(5)
 	awaitState(t, daemon, "S")
 }

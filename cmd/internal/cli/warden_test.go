@@ -230,7 +230,7 @@ func TestRunKilledWhileWaiting(t *testing.T) {
 	}
 }
 
-// What a command leaves behind gets some time under the lock, and is then stopped with a message.
+// What a failed command leaves behind gets some time under the lock, and is then stopped with a message.
 func TestLeftovers(t *testing.T) {
 	t.Parallel()
 	self, err := os.Executable()

@@ -5,6 +5,7 @@ package runner
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -195,14 +196,31 @@ func reap(exited func(pid int, status syscall.WaitStatus)) (left bool) {
 	}
 }
 
+// namesOf is idsOf, with the names of the programs that /proc shows.
+func namesOf(members []descendant) string {
+	var names []string
+	for _, d := range members[:min(len(members), idsMax)] {
+		comm, ok := readProc(strconv.Itoa(d.pid)+"/comm", unix.Read)
+		if name := strconv.Quote(strings.TrimSpace(string(comm))); ok && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return idsOf(members)
+	}
+	return idsOf(members) + ": " + strings.Join(names, ", ")
+}
+
+// idsMax is how many processes a message lists.
+const idsMax = 10
+
 // idsOf formats the PIDs for ps -p. Without any, the processes exist but could not be found.
 func idsOf(members []descendant) string {
-	const most = 10
 	if len(members) == 0 {
 		return "hidden in /proc"
 	}
 	var ids []string
-	for _, d := range members[:min(len(members), most)] {
+	for _, d := range members[:min(len(members), idsMax)] {
 		ids = append(ids, strconv.Itoa(d.pid))
 	}
 	return strings.Join(ids, ",")

@@ -26,6 +26,7 @@
 // SIGKILL. Both signals come before the holder deadline. The lock is released when the job is gone.
 // One stop sends a process one SIGTERM; with SingleChild, the command first and the others when it has ended.
 // The warden holds the job's pipes open while it sends signals that end the job, if there is time (see holdPipes).
+// What a successful command leaves running is waited for, and the run fails if that is stopped (see leftovers.go).
 // Processes that left the login session keep running, but only if the command exited on its own.
 // Unless they have closed the job's output, as daemons do, they are waited for, and then named.
 //
@@ -81,6 +82,7 @@
 //   - one asks the runner to join the session, and ends with that session
 //   - during the wait for the lock, one acquires it, two report what it waits for, and one
 //     postpones systemd's watchdog
+//   - one asks the runner for its signals, before and after the wait for leftovers
 //   - one finds out why the lock is not renewed
 //   - during a stop, one opens the job's pipes, and one closes them
 //   - the Log writes to standard error, which may block

@@ -27,6 +27,9 @@ const silenceMax = 5 * time.Second
 // are stopped too.
 const daemonsAfter = 100 * time.Millisecond
 
+// lastAnswerTimeout limits the wait for the runner's answer when the job is gone. A suspended runner gives none.
+const lastAnswerTimeout = time.Second
+
 // never is a time that the clock does not reach.
 const never = time.Duration(math.MaxInt64)
 
@@ -51,6 +54,8 @@ type heldRun struct {
 	killAt  time.Duration // when the job gets SIGKILL; never, until it has got SIGTERM
 	alarmAt time.Duration // when the runner kills the job
 	endedAt time.Duration // when the command's own process ended, or never
+	// lingerFrom is endedAt, or when a signal ended the wait for leftovers.
+	lingerFrom time.Duration
 
 	stopTook     time.Duration // how long stop needed to signal the job
 	starvedUntil time.Duration // until when this process counts as short of CPU time
@@ -62,6 +67,9 @@ type heldRun struct {
 	othersDue          bool           // stop signalled only the command; the others get SIGTERM when it exits
 	gone               bool           // the lock is lost, and may have another holder already
 	killed             bool
+	endConfirmed       bool // the runner has reported all signals from before the command's end
+	leftoversNamed     bool // the user was told which leftovers keep the lock
+	leftoversCut       bool // cause has stopped awaited leftovers, and not the command
 	unkillableReported bool // the user was told that killed processes do not end
 	warned             bool // a warning about failed renewals is pending or printed
 
@@ -70,7 +78,7 @@ type heldRun struct {
 
 // hold runs the command while the lock is held, and returns when the job is gone.
 func (w *warden) hold(session *raftlock.Session, lock *raftlock.Lock) (int, error) {
-	h := &heldRun{warden: w, lock: lock, endAt: never, killAt: never, endedAt: never, cancelWarning: func() {}}
+	h := &heldRun{warden: w, lock: lock, endAt: never, killAt: never, endedAt: never, lingerFrom: never, cancelWarning: func() {}}
 	exits := catch(syscall.SIGCHLD)
 	defer w.setAlarm(0)
 	code, err := h.start(session)
@@ -117,6 +125,7 @@ func (h *heldRun) supervise(exits <-chan os.Signal) error {
 		}
 		h.moveAlarm()
 		if !h.job.reap() || h.job.ended && h.leftoversGone() {
+			h.awaitLastSignals()
 			return nil
 		}
 		pause, err := h.checkTimes()
@@ -153,7 +162,14 @@ func (h *heldRun) supervise(exits <-chan os.Signal) error {
 
 // obey handles a signal that the runner reports or forwards.
 func (h *heldRun) obey(o order) {
+	if o.Confirmed {
+		h.endConfirmed = true
+	}
 	if ends(o.Arrived) {
+		if h.endConfirmed && h.awaitsLeftovers() {
+			h.cutLeftovers(fmt.Errorf("%w (%v)", errInterrupted, o.Arrived))
+			h.lingerFrom = clock()
+		}
 		h.interruptedBy, h.interruptedAt = o.Arrived, clock()
 	}
 	if ends(o.Forward) && !o.SentToGroup && !h.cfg.SingleChild {
@@ -174,8 +190,8 @@ func (h *heldRun) checkTimes() (time.Duration, error) {
 			h.stop(errNotRenewed, stopAt+h.cfg.StopTimeout)
 		case now >= h.endAt:
 			h.stop(errTooLong, now+h.cfg.StopTimeout)
-		case now-h.endedAt >= max(h.cfg.Linger, daemonsAfter):
-			h.stop(fmt.Errorf("the command ended %v ago", h.cfg.Linger), now+h.cfg.StopTimeout)
+		case now-h.lingerFrom >= daemonsAfter:
+			h.checkLeftovers(now)
 		}
 	}
 	if now >= h.killAt {
@@ -204,12 +220,57 @@ func (h *heldRun) checkTimes() (time.Duration, error) {
 	return min(max(next-now, 0), checkInterval, h.cfg.TTL/9), nil
 }
 
+// awaitsLeftovers reports whether the command has succeeded without being told to stop.
+func (h *heldRun) awaitsLeftovers() bool {
+	return h.job.ended && exitCode(h.job.status) == 0 && h.cause == nil && h.interruptedBy == 0
+}
+
+// cutLeftovers makes the run fail, although its command has succeeded.
+func (h *heldRun) cutLeftovers(cause error) { h.cause, h.leftoversCut = cause, true }
+
+// checkLeftovers names or stops the leftovers if that is due.
+func (h *heldRun) checkLeftovers(now time.Duration) {
+	since, awaited := now-h.lingerFrom, h.awaitsLeftovers()
+	if err := h.cfg.leftoversOverdue(since, awaited); err != nil {
+		h.stop(cmp.Or(h.cause, err), now+h.cfg.StopTimeout)
+	} else if awaited && since >= leftoversNamedAfter && !h.leftoversNamed {
+		if left := h.job.choose(h.mustEnd); len(left) > 0 {
+			h.leftoversNamed = true
+			h.nameLeftovers(namesOf(left))
+		}
+	}
+}
+
+// askForSignals makes the runner report the signals that it has got, and then answer. It does not block.
+func (h *heldRun) askForSignals() { go h.line.send(report{Confirm: true}) }
+
+// awaitLastSignals finds out whether a signal to the whole process group has ended the awaited leftovers. They
+// can be gone before the runner has reported it.
+func (h *heldRun) awaitLastSignals() {
+	if !h.endConfirmed || !h.awaitsLeftovers() {
+		return
+	}
+	h.setAlarm(0)
+	h.askForSignals()
+	for timeout := time.After(lastAnswerTimeout); h.awaitsLeftovers(); {
+		select {
+		case o, alive := <-h.orders:
+			if !alive || o.Confirmed {
+				return
+			}
+			h.obey(order{Arrived: o.Arrived})
+		case <-timeout:
+			return
+		}
+	}
+}
+
 // warn prints an early warning that renewals are failing and that the command will be stopped. It
 // warns once per outage.
 func (h *heldRun) warn(now, stopAt time.Duration) {
 	renewed := h.lock.Deadline() - h.cfg.TTL/100*98
 	switch silent := now-renewed > silenceMax; {
-	case !silent || h.cause != nil || h.job.ended:
+	case !silent || h.cause != nil || h.job.ended && !h.leftoversNamed:
 		h.warned = false
 		h.cancelWarning()
 	case !h.warned && now < stopAt:
@@ -273,6 +334,9 @@ func (h *heldRun) stop(cause error, killAt time.Duration) {
 		left = h.terminate(h.mustEnd)
 	}
 	h.stopTook = clock() - began
+	if h.awaitsLeftovers() && len(left) > 0 {
+		h.cutLeftovers(cause)
+	}
 	switch {
 	case h.job.ended && len(left) > 0:
 		h.printMessage("%q: %v; stopping the processes that the command left running (%s); check for unfinished work, and make the command wait for them, or start them with setsid to let them go on without the lock",
@@ -330,9 +394,11 @@ func (h *heldRun) mustEnd(d descendant) bool { return h.endDaemons || h.job.inSe
 func (h *heldRun) leftoversGone() bool {
 	now := clock()
 	if h.endedAt == never {
-		h.endedAt = now
+		h.endedAt, h.lingerFrom = now, now
 		if h.cause != nil {
 			h.killAt = min(h.killAt, now+h.cfg.StopTimeout)
+		} else if h.awaitsLeftovers() {
+			h.askForSignals()
 		}
 	}
 	if !h.endDaemons && (h.interruptedBy != 0 || h.job.status.Signaled()) {
@@ -357,15 +423,15 @@ func (h *heldRun) leftoversGone() bool {
 }
 
 // letGo reports whether the lock can be released although these processes, which have all left the
-// login session, still run. Those that are not certainly daemons are waited for like other leftovers,
-// but are then named instead of stopped.
+// login session, still run. Those that are not certainly daemons get the time of Linger, and
+// are then named instead of stopped.
 func (h *heldRun) letGo(left []descendant) bool {
 	unseen := len(left) == 0 && h.job.reap()
 	left = slices.DeleteFunc(left, descendant.isDaemon)
 	if len(left) == 0 && !unseen {
 		return true
 	}
-	if h.killAt == never {
+	if h.killAt == never && clock()-h.endedAt < h.cfg.Linger {
 		return false
 	}
 	if left = slices.DeleteFunc(left, func(d descendant) bool { return d.exited }); len(left) > 0 || unseen {
@@ -375,13 +441,14 @@ func (h *heldRun) letGo(left []descendant) bool {
 	return true
 }
 
-// outcome returns the exit status and the error. If the command ended by itself, its own exit
-// status is returned, even if the lock was lost while processes that it left behind were still
-// running.
+// outcome returns the exit status and the error. A command that failed by itself keeps its own status,
+// whatever becomes of its leftovers.
 func (h *heldRun) outcome(unkillable error) (int, error) {
 	switch {
 	case unkillable != nil:
 		return exitcode.Lost, unkillable
+	case h.leftoversCut:
+		return exitcode.Lost, leftoversError(h.cause)
 	case h.cause != nil:
 		return exitcode.Lost, h.cfg.stoppedError(h.cause, h.killed)
 	}

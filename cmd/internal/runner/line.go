@@ -29,13 +29,14 @@ type report struct {
 	// Pass asks the runner to join a session. It is sent here because it is a secret, and other
 	// processes can read arguments and environment variables.
 	Pass string
-	// Confirm asks the runner whether the command may start (see confirm.go).
+	// Confirm asks the runner to report its signals: before the command starts (see confirm.go), and before
+	// and after the wait for leftovers.
 	Confirm bool
 	// Starting is true when the warden is about to start the job.
 	Starting bool
 	// Done is true when the job is gone and the warden is about to exit. Code is the exit status and Error
-	// the message. Failed is true if the run itself reported an error, even when --quiet leaves Error
-	// empty.
+	// the message. Failed is true if the run itself reported an error that no signal has caused, even
+	// when --quiet leaves Error empty.
 	Done, Failed bool
 	Code         int
 	Error        string

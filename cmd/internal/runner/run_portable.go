@@ -21,6 +21,9 @@ import (
 type single struct {
 	*run
 	interrupted bool // a signal has ended the wait, or SIGINT was forwarded
+	toldToStop  bool // a termination signal was forwarded
+	// cutBy is why the leftovers of a successful command were stopped or signalled, or nil.
+	cutBy error
 }
 
 // Run waits for the lock, runs the command in a process group of its own, and releases the lock when
@@ -47,7 +50,7 @@ func Run(ctx context.Context, cfg Config) Outcome {
 	if cfg.Quiet > 1 || cfg.Quiet > 0 && errors.Is(o.Err, raftlock.ErrHeld) {
 		o.Err = nil
 	}
-	if r.interrupted && o.Code == exitcode.Signal+int(syscall.SIGINT) {
+	if r.interrupted && (o.Code == exitcode.Signal+int(syscall.SIGINT) || r.cutBy != nil) {
 		o.Signal = syscall.SIGINT // so that Ctrl-C ends the calling script
 	}
 	return o
@@ -110,9 +113,12 @@ func (r *single) hold(lock *raftlock.Lock, signals <-chan os.Signal) (int, error
 	r.executed = true
 	cause := r.supervise(g, lock, signals)
 	if cause == nil {
-		return exitCode(g.status), nil
+		return r.outcome(g)
 	}
 	byItself := g.ended
+	if r.awaitsLeftovers(g) {
+		r.cutBy = cause
+	}
 	r.printMessage("%q: %v; stopping process group %d", r.cfg.Lock, cause, g.id)
 	grace := min(r.cfg.StopTimeout, lock.Left()-r.cfg.killMargin())
 	g.terminate(r.cfg.SingleChild)
@@ -124,34 +130,57 @@ func (r *single) hold(lock *raftlock.Lock, signals <-chan os.Signal) (int, error
 	case killed && !g.emptiesWithin(killTimeout):
 		return r.cfg.failureStatus(exitcode.Lost), fmt.Errorf("%w; process group %d still runs, without the lock", cause, g.id)
 	case byItself:
-		return exitCode(g.status), nil
+		return r.outcome(g)
 	}
 	return r.cfg.failureStatus(exitcode.Lost), r.cfg.stoppedError(cause, killed)
 }
 
+// awaitsLeftovers reports whether the command has succeeded without being told to stop.
+func (r *single) awaitsLeftovers(g *group) bool {
+	return g.ended && exitCode(g.status) == 0 && !r.toldToStop
+}
+
+// outcome returns the exit status and the error of a run whose command has ended by itself.
+func (r *single) outcome(g *group) (int, error) {
+	if r.cutBy != nil {
+		return r.cfg.failureStatus(exitcode.Lost), leftoversError(r.cutBy)
+	}
+	return exitCode(g.status), nil
+}
+
 // supervise forwards signals until the group is empty, or returns why it must be stopped.
 func (r *single) supervise(g *group, lock *raftlock.Lock, signals <-chan os.Signal) error {
-	began, lastSeen := time.Now(), time.Now()
+	began, lingerFrom, named := time.Now(), time.Now(), false
 	for g.runs() {
 		pause := min(checkInterval, r.cfg.killMargin()/2)
-		if g.ended {
+		if !g.ended {
+			lingerFrom = time.Now()
+		} else if !named {
 			pause = exitPoll
-		} else {
-			lastSeen = time.Now()
 		}
-		switch {
+		since, awaited := time.Since(lingerFrom), r.awaitsLeftovers(g)
+		switch overdue := r.cfg.leftoversOverdue(since, awaited); {
 		case lock.Left() <= r.cfg.stopReserve():
 			return errNotRenewed
 		case r.cfg.Terms.AtMost > 0 && time.Since(began) >= r.cfg.Terms.AtMost:
 			return errTooLong
-		case g.ended && time.Since(lastSeen) >= r.cfg.Linger:
-			return fmt.Errorf("the command ended %v ago", r.cfg.Linger)
+		case g.ended && overdue != nil:
+			return cmp.Or(r.cutBy, overdue)
+		case awaited && since >= leftoversNamedAfter && !named:
+			named = true
+			r.nameLeftovers(fmt.Sprintf("pgrep -lg %d lists them", g.id))
 		}
 		select {
 		case <-time.After(pause):
 		case <-g.changes:
 		case s := <-signals:
 			r.interrupted = r.interrupted || s == syscall.SIGINT
+			if ends(s.(syscall.Signal)) {
+				if awaited {
+					r.cutBy, lingerFrom = fmt.Errorf("%w (%v)", errInterrupted, s), time.Now()
+				}
+				r.toldToStop = true
+			}
 			g.forward(s.(syscall.Signal), r.cfg.SingleChild)
 		case <-lock.Revoked():
 			return fmt.Errorf("%w%s", errRevoked, whyText(lock.Wanted()))

@@ -59,8 +59,8 @@ type Config struct {
 	// StopTimeout is the time between SIGTERM and SIGKILL if the command is stopped. The
 	// SIGKILL must come before the lock's deadline, so this is at most half of the TTL.
 	StopTimeout time.Duration
-	// Linger is how long processes left behind by the command may keep running, with the lock held,
-	// before they are stopped.
+	// Linger is how long the leftovers of a command that failed or was told to stop may keep running, with the
+	// lock held, before they are stopped.
 	Linger time.Duration
 	// SingleChild makes Run send signals, except SIGKILL, to the command alone. If Run stops the command,
 	// its descendants get SIGTERM when it has ended. After a forwarded signal, they first get the time of Linger.
@@ -94,9 +94,7 @@ func DefaultStopTimeout(ttl time.Duration) time.Duration { return min(2*time.Sec
 // Validate returns all errors of the configuration at once.
 func (c *Config) Validate() error {
 	var wrong []error
-	if err := validName(c.Lock); err != nil {
-		wrong = append(wrong, err)
-	}
+	wrong = append(wrong, validName(c.Lock), RefusePath(c.Lock))
 	if len(c.Command) == 0 {
 		wrong = append(wrong, errors.New("the command is missing; put it after --"))
 	}
@@ -132,6 +130,14 @@ func validName(lock string) error {
 		return fmt.Errorf("the lock name must be valid UTF-8, got %q", lock)
 	case strings.ContainsFunc(lock, unicode.IsControl):
 		return fmt.Errorf("the lock name must not contain control characters, such as a line break, got %q", lock)
+	}
+	return nil
+}
+
+// RefusePath returns an error for a name that depends on the working directory, as "$0" can.
+func RefusePath(lock string) error {
+	if first, _, _ := strings.Cut(lock, "/"); first == "." || first == ".." {
+		return fmt.Errorf("the lock name must not be a relative path, got %q: a lock is not a file, so another path to it would be another lock; use a fixed name such as shop/sync", lock)
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ func Warden(ctx context.Context, lineFD, alarmFD int) error {
 	}()
 	go w.readOrders()
 	code, err := w.work(ctx)
-	r := report{Done: true, Code: code, Failed: err != nil}
+	r := report{Done: true, Code: code, Failed: err != nil && !errors.Is(err, errInterrupted)}
 	if err != nil && (w.cfg.Quiet == 0 || !errors.Is(err, raftlock.ErrHeld)) {
 		r.Error = err.Error()
 	}
