@@ -3,7 +3,9 @@
 #
 # A deferred trigger makes each commit to the table wait for an advisory lock, the gate, which this script's
 # database session holds. While a commit waits there, the script can see who has the application's lock.
-# The gate opens when that session ends, so a trigger that is left behind stops nobody.
+# SET CONSTRAINTS can fire a deferred trigger early. So the trigger first defers itself again and again, by
+# inserts into a table of the check. Each SET CONSTRAINTS takes one of these steps, and only a commit takes all.
+# The gate opens when the script's session ends, so a trigger that is left behind stops nobody.
 set -uo pipefail
 
 usage() {
@@ -14,7 +16,7 @@ Usage: check.sh --lock NAME --table TABLE --count QUERY --work COMMAND [OPTION..
 
   --lock NAME        the lock that should protect the work
   --table TABLE      the table that the work writes, as in SQL: reports, shop.reports or '"Report"'
-  --count QUERY      a query for a whole number that each run of the work raises by the same amount
+  --count QUERY      a query for a whole number that each run of the work changes by the same amount
   --work COMMAND     a shell command that makes your application do the work once
   --second COMMAND   the command for another instance or writer; both orders are tried, so each runs twice
   --skips            the second caller should skip the work, and exit with 0 or 75
@@ -39,6 +41,7 @@ readonly quiet=5000       # when all has ended, the check watches for a late wri
 
 # The check's advisory locks have this first key. The second is 0 for "a check runs", or the gate's number.
 readonly key=1380729675
+readonly steps=1000 # how often the trigger defers itself
 
 lock='' table='' count='' work='' second='' skips=0 timeout=120
 scratch='' session='' gate='' callers=() doubt=''
@@ -153,14 +156,36 @@ install_trigger() {
 	ask "cannot remove an earlier check's trigger (an open transaction on its table prevents that)" "
 		SELECT format('DROP FUNCTION %s CASCADE', oid::regprocedure) FROM pg_proc
 			WHERE proname ~ '^raftlock_check_[0-9]+\$' AND prorettype = 'trigger'::regtype AND pg_has_role(proowner, 'USAGE') \\gexec
+		SELECT format('DROP TABLE %s', oid::regclass) FROM pg_class
+			WHERE relname ~ '^raftlock_check_[0-9]+\$' AND relpersistence = 'u' AND pg_has_role(relowner, 'USAGE') \\gexec
 		SELECT 1;"
 	gate=$backend
-	ask "cannot add a trigger to $table (that needs the right to create a function in its schema, and no open write)" "
+	ask "cannot add a trigger to $table (that needs the right to create a function and a table in its schema, and no open write)" "
 		SELECT pg_advisory_lock(:key, $gate) AS ignored, relnamespace::regnamespace AS schema, oid::regclass AS name
 			FROM pg_class WHERE oid = :'table'::regclass \\gset
 		BEGIN;
-		CREATE FUNCTION :schema.raftlock_check_$gate() RETURNS trigger LANGUAGE plpgsql SET lock_timeout = 0
-			AS 'BEGIN PERFORM pg_advisory_xact_lock_shared($key, $gate); RETURN NULL; END';
+		CREATE UNLOGGED TABLE :schema.raftlock_check_$gate (step int);
+		GRANT INSERT ON :schema.raftlock_check_$gate TO PUBLIC;
+		CREATE FUNCTION :schema.raftlock_check_$gate() RETURNS trigger LANGUAGE plpgsql SET lock_timeout = 0 SET search_path = :schema AS \$\$
+		DECLARE
+			next_step int := 1;
+		BEGIN
+			IF TG_NAME = 'raftlock_check_${gate}_step' THEN
+				next_step := NEW.step + 1;
+			ELSIF current_setting('raftlock_check.begun', true) = 'yes' THEN
+				RETURN NULL;
+			END IF;
+			PERFORM set_config('raftlock_check.begun', 'yes', true);
+			IF next_step > $steps THEN
+				PERFORM pg_advisory_xact_lock_shared($key, $gate);
+			ELSE
+				SET CONSTRAINTS raftlock_check_${gate}_step DEFERRED;
+				INSERT INTO raftlock_check_$gate VALUES (next_step);
+			END IF;
+			RETURN NULL;
+		END \$\$;
+		CREATE CONSTRAINT TRIGGER raftlock_check_${gate}_step AFTER INSERT ON :schema.raftlock_check_$gate
+			INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION :schema.raftlock_check_$gate();
 		CREATE CONSTRAINT TRIGGER raftlock_check_$gate AFTER INSERT OR UPDATE OR DELETE ON :name
 			INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION :schema.raftlock_check_$gate();
 		COMMIT;
@@ -376,21 +401,21 @@ run_round() {
 # judge_round ROUND OTHER: OTHER is the round in which this round's second command came first.
 judge_round() {
 	local own=${alone[$1]} other=${alone[$2]} total=${together[$1]}
-	if ((own <= 0 || other <= 0)); then
-		note_doubt 'the first caller did not raise the number. Give --count a number that each run of the work raises.'
+	if ((own == 0 || other == 0)); then
+		note_doubt 'the first caller did not change the number. Give --count a number that each run of the work changes.'
 	elif ((!second_wrote[$1])); then
 		((skips)) || note_doubt "the second caller wrote nothing under a hold of its own. If it should skip the work, pass --skips."
 	elif ((round_holds[$1] > 2)); then
 		return # which write was whose is unknown, and run_round has noted that
-	elif ((skips && total > own)); then
+	elif ((skips && total != own)); then
 		((!waited[$1])) || fail 'the second caller waited for the lock, and then did the work again instead of skipping it.' "$read_rule"
 		note_doubt 'the second caller did the work after the first had ended, so the check did not see it skip.'
 	elif ((skips)); then
-		note_doubt "the second caller wrote to $table, but did not raise the number. It has skipped the work, or lost an update."
+		note_doubt "the second caller wrote to $table, but did not change the number. It has skipped the work, or lost an update."
 	elif ((total == other)); then
-		fail "an update was lost. Both callers wrote, but the number rose by $total instead of $((own + other))." "$read_rule"
+		fail "an update was lost. Both callers wrote, but the number changed by $total instead of $((own + other))." "$read_rule"
 	elif ((total != own + other)); then
-		note_doubt "the number rose by $total instead of $((own + other)). An update was lost, or the work does not always add the same amount."
+		note_doubt "the number changed by $total instead of $((own + other)). An update was lost, or the work does not always change it by the same amount."
 	fi
 }
 
@@ -427,7 +452,8 @@ stop_callers() {
 remove_trigger() {
 	set -m
 	run_psql >/dev/null <<<"SET client_min_messages = error; SET statement_timeout = '10s';
-		SELECT format('DROP FUNCTION %s CASCADE', oid::regprocedure) FROM pg_proc WHERE proname = 'raftlock_check_$gate' \\gexec" &
+		SELECT format('DROP FUNCTION %s CASCADE', oid::regprocedure) FROM pg_proc WHERE proname = 'raftlock_check_$gate' \\gexec
+		SELECT format('DROP TABLE %s', oid::regclass) FROM pg_class WHERE relname = 'raftlock_check_$gate' \\gexec" &
 	set +m
 	await_exit 250 $! || kill -KILL $!
 	wait $!
@@ -440,7 +466,7 @@ clean_up() {
 	((${#callers[@]} == 0)) || stop_callers $((status == failed ? 100 : 0))
 	if [[ -n $gate ]] && ! remove_trigger; then
 		echo "ERROR: the trigger raftlock_check_$gate is still on $table, but delays nothing. When no transaction has the table open," \
-			"run the check again, or DROP FUNCTION raftlock_check_$gate CASCADE in the table's schema." >&2
+			"run the check again, or DROP FUNCTION raftlock_check_$gate CASCADE and DROP TABLE raftlock_check_$gate in the table's schema." >&2
 		((status != ok)) || status=$error
 	fi
 	[[ -z $scratch ]] || rm -rf "$scratch"
@@ -473,7 +499,12 @@ else
 fi
 [[ -z $doubt ]] || give_up "$doubt"
 if ((skips)); then
-	echo "ok: every write was committed under \"$lock\", and the second caller skipped the work."
+	echo "ok: these runs committed their writes to $table under \"$lock\", and the second caller skipped the work."
+	[[ " ${waited[*]} " != *' 0 '* ]] ||
+		echo 'Not tested: whether the work reads before it tries the lock. The second caller skipped without getting the lock.'
 else
-	echo "ok: every write was committed under \"$lock\", the second caller waited, and no update was lost."
+	echo "ok: these runs committed their writes to $table under \"$lock\", the second caller waited, and the number has both changes."
+	echo 'Not tested: whether the work checks a condition, such as "in stock", before it has the lock. Leave one item, and run again with --skips.'
 fi
+[[ -n $second && $second != "$work" ]] || echo 'Not tested: another instance or writer. Pass its command with --second.'
+echo 'Not tested: other tables and code paths, stale caches and replicas, two-phase commits, and a holder that loses its lock, which needs a fence.'

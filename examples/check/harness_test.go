@@ -124,13 +124,14 @@ func (u *user) await(query string) {
 
 const (
 	commitIsDelayed = "SELECT count(*) > 0 FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'"
-	checksObjects   = `SELECT tgname FROM pg_trigger WHERE tgname LIKE 'raftlock\_check%' UNION ALL SELECT proname FROM pg_proc WHERE proname LIKE 'raftlock\_check%'`
+	checksObjects   = `SELECT tgname FROM pg_trigger WHERE tgname LIKE 'raftlock\_check%' UNION ALL SELECT proname FROM pg_proc WHERE proname LIKE 'raftlock\_check%'
+		UNION ALL SELECT relname FROM pg_class WHERE relname LIKE 'raftlock\_check%'`
 )
 
 func (u *user) wantNothingLeft() {
 	u.t.Helper()
 	if left := u.sql(checksObjects); left != "" {
-		u.t.Errorf("got the triggers and functions %q, want none", left)
+		u.t.Errorf("got the triggers, functions and tables %q, want none", left)
 	}
 }
 

@@ -29,9 +29,14 @@ func TestVerdicts(t *testing.T) {
 		says    string
 		rules   []string
 	}{
-		{"rule 1 faulty", both, work(app("reads-early")), failed, "rose by 1 instead of 2", []string{readRule}},
+		{"rule 1 faulty", both, work(app("reads-early")), failed, "changed by 1 instead of 2", []string{readRule}},
 		{"rule 1 corrected", both, work(app("correct")), ok, "from 0 to 2", nil},
 		{"rule 2 faulty", both, work(app("releases-early")), failed, "was released before", []string{finishRule}},
+		{"checks constraints", fast, work(app("checks-constraints")), ok, "from 0 to 2", nil},
+		{"checks constraints and commits late", fast, work(app("checks-constraints-and-commits-late")), failed, "was released before", []string{finishRule}},
+		{"the number falls", fast, work("STEP=-1 " + app("correct")), ok, "from 0 to -2", nil},
+		{"the number falls and an update is lost", fast, work("STEP=-1 " + app("reads-early")), failed, "changed by -1 instead of -2", []string{readRule}},
+		{"one adds and one takes", fast, work(app("correct"), "--second", "STEP=-1 "+app("correct")), ok, "from 0 to 0", nil},
 		{"no lock", fast, work(app("add")), failed, "nobody had taken", []string{sameRule}},
 		{"rule 2 corrected", both, work(app("awaits-its-task")), ok, "from 0 to 2", nil},
 		{"rule 3 faulty", both, work(app("correct"), "--second", app("other-lock")), failed, "the second caller wrote", []string{sameRule}},
@@ -41,7 +46,7 @@ func TestVerdicts(t *testing.T) {
 		{"long late work", []string{"20"}, work(app("releases-early")), failed, "was released before", []string{finishRule}},
 		{"two commits", both, work(app("two-commits")), ok, "from 0 to 2", nil},
 		{"a further write is late", both, work(app("writes-again-later")), failed, "a later write", []string{finishRule, sameRule}},
-		{"only the first command reads early", fast, work(app("reads-early"), "--second", "STEP=10 "+app("correct")), failed, "rose by 1 instead of 11", []string{readRule}},
+		{"only the first command reads early", fast, work(app("reads-early"), "--second", "STEP=10 "+app("correct")), failed, "changed by 1 instead of 11", []string{readRule}},
 		{"shared lock", fast, work("FLAGS=--shared " + app("correct")), failed, "had 2 holders", []string{sameRule}},
 		{"goes on without the lock", fast, work(app("goes-on-without")), failed, "the second caller wrote", []string{sameRule}},
 		{"reads and writes in two holds", fast, work(app("locks-twice")), unsure, "4 times", nil},
@@ -62,15 +67,14 @@ func TestVerdicts(t *testing.T) {
 		{"cancels its commit", fast, work(app("impatient")), unsure, "was cancelled", nil},
 		{"is kept after the first round", fast, work("FLAGS=--hold-at-least=5m "+app("correct"), "--skips", "--second", skipping+app("correct")), unsure, "minimum time", nil},
 		{"one worker", fast, work(app("one-worker")), unsure, "one worker", nil},
-		{"the number stays", fast, work("STEP=0 " + app("correct")), unsure, "did not raise the number", nil},
-		{"the amounts differ", fast, work(`STEP='n + 1' ` + app("correct")), unsure, "rose by 3 instead of 2", nil},
+		{"the number stays", fast, work("STEP=0 " + app("correct")), unsure, "did not change the number", nil},
+		{"the amounts differ", fast, work(`STEP='n + 1' ` + app("correct")), unsure, "changed by 3 instead of 2", nil},
 		{"writes nothing", fast, work("true", "--timeout", "2"), unsure, "nothing was committed", nil},
 		{"succeeds without the work", fast, work("echo 302 Found", "--timeout", "15"), unsure, "last output was:\n302 Found\nUNSURE", nil},
 		{"the work fails", fast, work("echo no route; exit 7"), broken, "no route\nERROR: this command failed with status 7", nil},
 		{"the second command is mistyped", fast, work(skipping+app("correct"), "--skips", "--second", "./nothing"), broken, "status 127: ./nothing", nil},
 
-		// The README admits this.
-		{"misses a read before a try", both, work(skipping+app("reads-early"), "--skips"), ok, "from 0 to 1", nil},
+		{"misses a read before a try", both, work(skipping+app("reads-early"), "--skips"), ok, "Not tested: whether the work reads before it tries", nil},
 	} {
 		for _, seconds := range c.seconds {
 			name := c.name + " " + seconds
@@ -93,6 +97,19 @@ func TestVerdicts(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Only the last item shows whether the work checks the stock under the lock.
+func TestLastItem(t *testing.T) {
+	releaseOnly(t)
+	t.Parallel()
+	u := startServers(t).database(t)
+	u.sql("UPDATE reports SET n = 5")
+	u.check(work(app("oversells")), ok, "Not tested: whether the work checks a condition")
+	u.sql("UPDATE reports SET n = 1")
+	u.check(work(app("oversells"), "--skips"), failed, "from 1 to -1", readRule)
+	u.sql("UPDATE reports SET n = 1")
+	u.check(work(app("sells"), "--skips"), ok, "from 1 to 0")
 }
 
 func TestRulesAreTheManualsHeadings(t *testing.T) {

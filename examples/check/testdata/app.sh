@@ -19,6 +19,17 @@ locked() {
 acquire() { plain_token=$(raftlock acquire "$LOCK" --wait 1m); }
 release() { raftlock release "$LOCK" --token "$plain_token" >/dev/null; }
 
+# shellcheck disable=SC2016 # psql's shell expands it
+release_command='raftlock release "$LOCK" --token "$plain_token"'
+
+# checked_transaction LINE...: writes under the lock, fires the deferred triggers as Django does, and ends with these lines.
+checked_transaction() {
+	acquire
+	export plain_token
+	printf '%s\n' 'BEGIN;' 'SET CONSTRAINTS ALL IMMEDIATE;' "UPDATE $TABLE SET n = $(get) + 1 WHERE id = 1;" \
+		'SET CONSTRAINTS ALL DEFERRED;' 'SET CONSTRAINTS ALL IMMEDIATE;' "$@" | sql
+}
+
 await_second_call() { until (($(wc -l <"$HOME/calls") > 1)); do sleep 0.2; done; }
 
 case $1 in
@@ -28,6 +39,8 @@ put) put "$2" ;;
 add) put "$(get)" ;;
 add-slowly) sql -c "UPDATE $TABLE SET n = n" && put "$(get)" ;;
 add-if-zero) (($(get))) || put 0 ;;
+take-one) sql -c "UPDATE $TABLE SET n = n - 1 WHERE id = 1" ;;
+take-if-left) (($(get) < 1)) || "$0" take-one ;;
 add-and-insert)
 	"$0" add &
 	await_second_call
@@ -67,8 +80,12 @@ awaits-its-task)
 two-transactions) echo >>"$HOME/calls" && locked add-and-insert ;;
 impatient) echo >>"$HOME/calls" && locked add-and-cancel ;;
 one-worker) flock "$HOME/worker" "$0" correct ;;
+sells) locked take-if-left ;;
+checks-constraints) checked_transaction "COMMIT;" "\\! $release_command" ;;
 
 # Faulty applications
+oversells) (($(get) < 1)) || locked take-one ;;
+checks-constraints-and-commits-late) checked_transaction "\\! $release_command" "COMMIT;" ;;
 reads-early) locked put "$(get)" ;;
 once-reads-early) (($(get))) || locked add ;;
 releases-early)
