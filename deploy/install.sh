@@ -31,17 +31,18 @@ done
 install -D -m 0644 deploy/systemd/raftlock.sysusers.conf "$root$prefix/lib/sysusers.d/raftlock.conf"
 mkdir -p "$root/etc/raftlock" # for what the agent is told; its mode stays as it is
 
-# The manual, to which the unit's Documentation= refers, and the files for Prometheus and Grafana.
+# The manual, to which the unit's Documentation= refers, the files for Prometheus and Grafana, and check.sh.
 docs=$root$prefix/share/doc/raftlock
 files=(docs/*.{md,svg,png,yaml} CHANGELOG.md bench/speed/overload.svg deploy/observe/{alerts.yaml,dashboard.json})
 install -d "$docs"
 install -m 0644 "${files[@]}" "$docs"
+install -m 0755 examples/check/check.sh "$docs"
 
 # The repository keeps some pages beside their code. Here they are beside the others, so all links are corrected.
 {
-	for file in "${files[@]}"; do echo "$file ${file##*/}"; done
+	for file in "${files[@]}" examples/check/check.sh; do echo "$file ${file##*/}"; done
 	printf '%s/README.md %s.md\n' \
-		sdk/go go sdk/python python sdk/node node sdk/java java examples/payment payment \
+		sdk/go go sdk/python python sdk/node node sdk/java java examples/payment payment examples/check check \
 		bench benchmarks bench/speed comparison consensus raft-library sim simulation sim/promise promise
 } | awk -f deploy/pages.awk "$docs"
 

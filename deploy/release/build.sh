@@ -92,7 +92,7 @@ packages() {
 	done
 }
 
-# archive SYSTEM ARCHITECTURE: programs, completions and man pages, for hosts without packages.
+# archive SYSTEM ARCHITECTURE: programs, completions, man pages and check.sh, for hosts without packages.
 archive() {
 	local name=raftlock_${version}_$1_$2
 	mkdir -p "$work/$name"
@@ -109,6 +109,7 @@ archive() {
 	cp "$tree/usr/share/zsh/site-functions/_raftlock" "$tree/usr/share/fish/vendor_completions.d/raftlock.fish" "$work/$name/completions/"
 	cp "$tree/usr/share/man/man1/raftlock.1.gz" "$work/$name/man/man1/"
 	cp -r "$tree/usr/share/man/man8" "$work/$name/man/"
+	cp examples/check/check.sh "$work/$name/"
 	programs "$1" "$2"
 	cp "$work/$1_$2"/* "$work/$name/"
 	pack "$dist/$name.tar.gz" "$name"

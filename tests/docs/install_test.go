@@ -58,7 +58,7 @@ func TestInstallScript(t *testing.T) {
 	if p, err := os.Stat(filepath.Join(to, page)); err != nil || !p.Mode().IsRegular() {
 		t.Errorf("the documentation of the service, %q: %v", page, err)
 	}
-	for _, name := range append(shown(t), "alerts.yaml", "dashboard.json") {
+	for _, name := range append(shown(t), "alerts.yaml", "dashboard.json", "check.sh") {
 		if _, err := os.Stat(filepath.Join(to, "usr/share/doc/raftlock", name)); err != nil {
 			t.Errorf("a page shows %s: %v", name, err)
 		}
@@ -67,6 +67,7 @@ func TestInstallScript(t *testing.T) {
 	for page, linked := range map[string]string{
 		"faq.md": "payment.md", "design.md": "raft-library.md", "how-tested.md": "promise.md",
 		"promise.md": "simulation.md", "payment.md": "fencing.md", "README.md": "python.md", "go.md": "fencing.md",
+		"protect.md": "check.md", "check.md": "check.sh",
 	} {
 		docs := filepath.Join(to, "usr/share/doc/raftlock")
 		if text, err := os.ReadFile(filepath.Join(docs, page)); err != nil || !strings.Contains(string(text), "]("+linked) {
