@@ -1,6 +1,7 @@
 import com.github.raftlock.Client;
 import com.github.raftlock.Lock;
 import com.github.raftlock.LockOptions;
+import com.github.raftlock.Mutex;
 import com.github.raftlock.shedlock.RaftLockProvider;
 import com.github.raftlock.spring.RaftLockRegistry;
 import java.io.BufferedReader;
@@ -11,6 +12,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.function.BooleanSupplier;
 import net.javacrumbs.shedlock.core.DefaultLockingTaskExecutor;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.LockExtender;
@@ -50,14 +52,15 @@ public final class Worker {
       switch (kind) {
         case "lead" -> {
           LockOptions options = atMost.isZero() ? new LockOptions() : new LockOptions().holdAtMost(atMost);
-          client.lead(name, options, lock -> work((term = lock).token()));
+          client.lead(name, options, lock -> work((term = lock).token(), lock::isValid));
         }
         case "executeLocked" -> {
           RaftLockRegistry registry = new RaftLockRegistry(client, "");
-          registry.executeLocked(name, () -> work(registry.obtain(name).token()));
+          Mutex mutex = registry.obtain(name);
+          registry.executeLocked(name, () -> work(mutex.token(), mutex::isHeldByCurrentThread));
         }
         case "ShedLock" -> {
-          Runnable task = () -> work(RaftLockProvider.token());
+          Runnable task = () -> work(RaftLockProvider.token(), () -> RaftLockProvider.token() > 0);
           new DefaultLockingTaskExecutor(new RaftLockProvider(client))
               .executeWithLock(task, new LockConfiguration(Instant.now(), name, atMost, Duration.ZERO));
         }
@@ -69,14 +72,17 @@ public final class Worker {
     }
   }
 
-  private static void work(long token) {
+  private static void work(long token, BooleanSupplier valid) {
     System.out.println("start " + token);
     try {
       for (String line = next(); !line.equals("return"); line = next()) {
         if (line.equals("fail")) {
           throw new IllegalStateException("broken step");
+        } else if (line.equals("check")) {
+          System.out.println(valid.getAsBoolean() ? "handle valid" : "handle invalid");
+        } else {
+          call(line);
         }
-        call(line);
       }
     } finally {
       System.out.println("end");

@@ -5,6 +5,7 @@ import io.reactivex.rxjava3.core.Completable
 import io.reactivex.rxjava3.core.Maybe
 import io.reactivex.rxjava3.core.Observable
 import io.reactivex.rxjava3.core.Single
+import io.reactivex.rxjava3.subjects.PublishSubject
 import io.smallrye.mutiny.Uni
 import java.io.IOException
 import java.time.Duration
@@ -12,8 +13,10 @@ import java.util.concurrent.*
 import java.util.concurrent.atomic.*
 import java.util.concurrent.locks.LockSupport
 import java.util.logging.*
+import kotlin.concurrent.withLock
 import kotlinx.coroutines.*
-import kotlinx.coroutines.flow.flowOf
+import kotlinx.coroutines.flow.MutableStateFlow
+import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.future.await
 import org.springframework.integration.util.CheckedCallable
 import reactor.core.publisher.*
@@ -160,15 +163,45 @@ fun reactorPassesItsContextAndLocksForEachSubscriber() {
   expect("the second token is higher", second.second > first.second, true)
 }
 
-fun executeLockedWarnsOfLateWork() {
-  val late = listOf(Mono.just(1), Flux.range(1, 2), flowOf(1), sequenceOf(1), CompletableDeferred<Int>(), Job()) +
-    listOf(Observable.just(1), Single.just(1), Maybe.just(1), Completable.complete(), Uni.createFrom().item(1))
-  for (result in late + listOf(CompletableDeferred(1), listOf(1), Unit)) {
-    warnings.clear()
-    val registry = RaftLockRegistry(agent.client(), "")
-    repeat(2) { expect("the result", registry.executeLocked("late$it", CheckedCallable<Any, Exception> { result }), result) }
-    expect("warnings of $result", warnings.count { "if it does the work" in it }, if (result in late) 1 else 0)
+fun <T> executeLocked(work: () -> T): T = RaftLockRegistry(client, "").executeLocked("late", CheckedCallable<T, Exception>(work))
+
+fun isRefused(call: () -> Any?) = runCatching(call).exceptionOrNull()?.let { it as? IllegalStateException ?: throw it } != null
+
+suspend fun executeLockedAwaitsOrRefusesLateWork() = coroutineScope {
+  val ran = AtomicBoolean()
+  val step = { ran.getAndSet(true) }
+  val lazyJob = async(start = CoroutineStart.LAZY) { step() }
+  val lazy = listOf(Mono.fromCallable(step), flow { emit(step()) }, sequence { yield(step()) }, iterator { yield(step()) }, lazyJob) +
+    listOf(Observable.fromCallable(step), Single.fromCallable(step), Maybe.fromCallable(step), Completable.fromCallable(step)) +
+    listOf(Uni.createFrom().item(1).map { step() })
+  for (result in lazy) expect("$result is refused", isRefused { executeLocked { result } }, true)
+  expect("a job that needs this thread is refused", isRefused { executeLocked { launch { step() } } }, true)
+  lazyJob.cancel()
+  yield()
+  expect("refused work ran", ran.get(), false)
+
+  val harmless = listOf(Mono.just(1), Observable.just(1), Single.just(1), Maybe.just(1), Completable.complete(), Uni.createFrom().item(1)) +
+    listOf(PublishSubject.create<Int>(), MutableStateFlow(1), CompletableDeferred(1), Unit)
+  for (result in harmless) expect("the result", executeLocked { result }, result)
+  val job = executeLocked { async(Dispatchers.IO) { delay(300); isFree("late") } }
+  expect("the job has ended", job.isCompleted, true)
+  expect("the lock was free under the job", job.await(), false)
+}
+
+suspend fun mutexRefusesOtherCoroutines() {
+  val mutex = client.mutex("mutex")
+  suspend fun hold() { mutex.lock(); try { delay(20) } finally { mutex.unlock() } }
+  suspend fun holdToo() { check(mutex.tryLock()); try { delay(20) } finally { mutex.unlock() } }
+  suspend fun admitted(start: CoroutineStart = CoroutineStart.DEFAULT, work: suspend (Int) -> Unit) = coroutineScope {
+    List(5) { async(start = start) { runCatching { work(it) } } }.awaitAll().count { it.isSuccess }
   }
+  expect("coroutines in one function", admitted { hold() }, 1)
+  expect("coroutines that begin at once", admitted(CoroutineStart.UNDISPATCHED) { hold() }, 1)
+  expect("coroutines in two functions", admitted { if (it == 0) hold() else holdToo() }, 1)
+  expect("coroutines that do not suspend", admitted { mutex.withLock { mutex.withLock { mutex.token() } } }, 5)
+  expect("nested calls of executeLocked", admitted { executeLocked { executeLocked { isFree("late") } } }, 5)
+  expect("coroutines that nest after a suspension", admitted { mutex.lock(); delay(20); mutex.withLock {}; mutex.unlock() }, 1)
+  expect("the lock is free", isFree("mutex"), true)
 }
 
 fun main() {
@@ -192,7 +225,8 @@ fun main() {
       kotlinTimeoutWaitsForChildrenAndWrites()
       reactorTimeoutLeavesTheWorkAlone()
       reactorPassesItsContextAndLocksForEachSubscriber()
-      executeLockedWarnsOfLateWork()
+      executeLockedAwaitsOrRefusesLateWork()
+      mutexRefusesOtherCoroutines()
     }
   }
   agent.close()

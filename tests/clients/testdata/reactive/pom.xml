@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Kotlin's compiler, the libraries of the recipes in docs/reactive.md, and those whose results get a warning. -->
+<!-- Kotlin's compiler, the libraries of the recipes in docs/reactive.md, and those whose results executeLocked knows. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>example</groupId>

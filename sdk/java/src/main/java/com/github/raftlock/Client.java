@@ -6,6 +6,7 @@ import static java.util.concurrent.TimeUnit.NANOSECONDS;
 import java.lang.System.Logger.Level;
 import java.lang.invoke.MethodHandles;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -35,7 +36,6 @@ public final class Client implements AutoCloseable {
   }
 
   final Session session;
-  final LateWork lateWork = new LateWork();
   private final Duration grace;
   private final Map<Thread, Map<String, Mutex.Hold>> reentrantHolds = new ConcurrentHashMap<>();
   private Thread closer; // waits for managed work, and then closes the session
@@ -67,7 +67,6 @@ public final class Client implements AutoCloseable {
 
   Client(String socket, Duration ttl, Duration grace, Clock clock) {
     this.grace = Duration.ofMillis(LockOptions.millis("the grace", grace, 0, LockOptions.LONGEST));
-    LockOptions.warnIfBelowOneMs("the grace", grace);
     String path = socket != null ? socket : System.getenv().getOrDefault("RAFTLOCK_SOCKET", "");
     long ttlMs = LockOptions.millis("the TTL", ttl, 200, Duration.ofHours(24));
     session = new Session(path.replaceFirst("^unix:(//)?", ""), ttlMs, clock);
@@ -108,7 +107,7 @@ public final class Client implements AutoCloseable {
 
   /**
    * Returns a reentrant lock. All that this client returns for one name are the same lock. It
-   * belongs to a thread, so it does not keep coroutines or reactive tasks apart.
+   * belongs to a thread, so it is not for coroutines or reactive tasks.
    */
   public Mutex mutex(String name) {
     return new Mutex(this, checked(name), reentrantHolds);
@@ -145,8 +144,11 @@ public final class Client implements AutoCloseable {
 
   /**
    * Ends all waits, interrupts the work of {@link #lead}, and waits for it until the grace ends.
-   * Then it releases all locks. If the work itself calls it, or after an interrupt, all this
-   * continues in the background.
+   * Then all handles are invalid, and it releases all locks. If the work itself calls it, or after
+   * an interrupt, all this continues in the background.
+   *
+   * <p>If work still runs after the grace, all locks stay taken until it returns, its maximum time
+   * ends, its lock is revoked or lost, or the process exits.
    *
    * <p>If locks are held and the agent is down, it waits up to 5 s for the agent, also in a
    * shutdown hook. A daemon thread then keeps trying until their TTL ends.
@@ -180,15 +182,17 @@ public final class Client implements AutoCloseable {
 
   private void closeAfter(List<ManagedWork> works) {
     long began = System.nanoTime();
+    List<String> warnings = new ArrayList<>();
     try {
       for (ManagedWork work : works) {
-        work.awaitWithin(grace, began);
+        work.awaitWithin(grace, began).ifPresent(warnings::add);
       }
     } catch (InterruptedException e) {
       // Only a container that stops all threads does this.
     } finally {
-      session.close();
+      session.closeAfterWork();
     }
+    warnings.forEach(ManagedWork::warn); // whoever reads one finds the handles invalid
   }
 
   private static String checked(String name) {
@@ -258,7 +262,7 @@ public final class Client implements AutoCloseable {
                 "this thread waits for {0}, which it holds. An earlier call may have returned"
                     + " without closing it, or this call is nested. Nested calls can use"
                     + " Client.mutex, but not in coroutines or reactive code: their tasks share"
-                    + " threads, so a mutex would let several in. For those, see docs/reactive.md";
+                    + " threads. For those, see docs/reactive.md";
             Session.LOG.log(Level.WARNING, text, lock);
           }
         }

@@ -13,6 +13,9 @@ import java.util.concurrent.CompletableFuture;
  * warning. To hold it until the process ends, keep it in a field, or use {@link #lost}.
  */
 public final class Lock implements AutoCloseable {
+  private static final String RAN_TO_ITS_END =
+      "The work ran to its end, so its writes may have been committed.";
+
   final Request hold;
   private final Session session;
 
@@ -79,7 +82,7 @@ public final class Lock implements AutoCloseable {
    */
   public void extend(Duration holdAtMost, Duration holdAtLeast) {
     LockOptions times = new LockOptions().holdAtMost(holdAtMost);
-    // ShedLock passes what is left of a minimum time, so a tiny one gets no warning here.
+    // ShedLock passes what is left of a minimum time, so a tiny one is allowed here.
     times.holdAtLeastMs = LockOptions.millis("holdAtLeast", holdAtLeast, 0, LockOptions.LONGEST);
     try {
       replace(times);
@@ -148,7 +151,8 @@ public final class Lock implements AutoCloseable {
    * Releases the lock, and waits up to 5 s for the cluster to confirm it. After that, or after an
    * interrupt, the release continues in the background. It can be repeated.
    *
-   * @throws RaftLockException with the reason LOST, if the lock was lost before
+   * @throws RaftLockException with the reason LOST, if the lock was lost before. What the work
+   *     wrote may have been committed all the same
    */
   @Override
   public void close() {
@@ -156,7 +160,7 @@ public final class Lock implements AutoCloseable {
       Thread caller = Thread.currentThread();
       if (!Monitor.call(session, () -> release(span, caller))) {
         span.fail("refused", hold.failure(), true);
-        throw hold.failure();
+        throw new RaftLockException("LOST", hold.failure().getMessage() + ". " + RAN_TO_ITS_END);
       }
       span.set("outcome", "unknown");
       if (hold.gone.await(Session.PATIENCE_MS, MILLISECONDS)) {

@@ -4,14 +4,12 @@ import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
-import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.regex.Pattern;
 
 /**
- * How to take a lock. Each method changes this object and returns it, so make new options for each
- * kind of lock. The agent checks values.
+ * How to take a lock. {@link #shared} and {@link #permits} return a copy. The other methods change
+ * this object and return it. The agent checks values.
  */
 public final class LockOptions {
   static final Duration LONGEST = Duration.ofDays(36_500);
@@ -20,16 +18,12 @@ public final class LockOptions {
   private static final Pattern TRACEPARENT =
       Pattern.compile("[\\da-f]{2}-[\\da-f]{32}-[\\da-f]{16}-[\\da-f]{2}(-.{0,456})?");
   private static final AtomicBoolean WARNED = new AtomicBoolean();
-  // The options, and the lines of the application, that have had their warning.
-  private static final Set<String> WARNED_OF = ConcurrentHashMap.newKeySet();
 
   final Map<String, Object> fields = new HashMap<>();
   long timeoutMs; // 0: the default
   long holdAtMostMs; // 0: no limit
   long holdAtLeastMs;
   String traceparent;
-  private volatile boolean used; // by a lock call
-  private final AtomicBoolean changedAfterUse = new AtomicBoolean();
 
   /** Creates options for an exclusive lock without time limits. */
   public LockOptions() {}
@@ -40,24 +34,14 @@ public final class LockOptions {
     return this;
   }
 
-  /**
-   * Holds the lock together with others who say so. Make new options for each kind of lock: this
-   * changes the object, so writers that use it would share the lock too. It warns once if a call
-   * has used these options.
-   */
+  /** Returns a copy that holds the lock together with others who say so. */
   public LockOptions shared() {
-    warnIfUsed("shared");
-    return with("shared", true);
+    return copy().with("shared", true);
   }
 
-  /**
-   * Lets this many hold the lock at a time: 1 to 4,096. Make new options for each kind of lock:
-   * this changes the object for all calls that use it. It warns once if a call has used these
-   * options.
-   */
+  /** Returns a copy that lets this many hold the lock at a time: 1 to 4,096. */
   public LockOptions permits(int permits) {
-    warnIfUsed("permits");
-    return with("permits", permits);
+    return copy().with("permits", permits);
   }
 
   /** Higher numbers go first in the queue. Default: 0. */
@@ -69,8 +53,9 @@ public final class LockOptions {
    * The lock stays taken for this long, even if it is closed or the process dies: 366 days at most.
    */
   public LockOptions holdAtLeast(Duration time) {
-    holdAtLeastMs = millis("holdAtLeast", time, 0, LONGEST);
-    warnIfBelowOneMs("holdAtLeast", time);
+    long ms = millis("holdAtLeast", time, 0, LONGEST);
+    require(ms > 0 || time.isZero(), "holdAtLeast must be 0 or at least 1 ms", time);
+    holdAtLeastMs = ms;
     return with("hold_at_least_ms", holdAtLeastMs);
   }
 
@@ -99,9 +84,8 @@ public final class LockOptions {
     return this;
   }
 
-  /** Returns the options for one call, which later changes do not affect. */
+  /** Returns a copy, which later changes do not affect. */
   LockOptions copy() {
-    used = true;
     LockOptions copy = new LockOptions();
     copy.fields.putAll(fields);
     copy.timeoutMs = timeoutMs;
@@ -109,28 +93,6 @@ public final class LockOptions {
     copy.holdAtLeastMs = holdAtLeastMs;
     copy.traceparent = traceparent;
     return copy;
-  }
-
-  private void warnIfUsed(String method) {
-    if (!used || changedAfterUse.getAndSet(true)) {
-      return;
-    }
-    String caller =
-        StackWalker.getInstance()
-            .walk(frames -> frames.skip(2).findFirst().map(Object::toString).orElse("native code"));
-    if (WARNED_OF.add(caller)) {
-      String text =
-          "{0}() at {1} changes LockOptions that a call has used, so all later calls with them can"
-              + " share their lock, even writers. Make new LockOptions for each kind of lock";
-      Session.LOG.log(Level.WARNING, text, method, caller);
-    }
-  }
-
-  static void warnIfBelowOneMs(String name, Duration value) {
-    if (value.toMillis() == 0 && !value.isZero() && WARNED_OF.add(name)) {
-      String text = " ns, which counts as 0. Check its unit: 5 minutes are Duration.ofMinutes(5)";
-      Session.LOG.log(Level.WARNING, name + " is only " + value.toNanos() + text);
-    }
   }
 
   private LockOptions with(String field, Object value) {

@@ -3,6 +3,7 @@ package com.github.raftlock;
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
 import java.time.Duration;
+import java.util.Optional;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
@@ -17,7 +18,7 @@ final class ManagedWork {
   private static final long OVERDUE_SECONDS = 10;
 
   final Thread thread;
-  private final Request hold;
+  final Request hold;
   private final CountDownLatch finished = new CountDownLatch(1);
   private final CompletableFuture<Void> unwatched = new CompletableFuture<>();
   private volatile boolean told;
@@ -93,6 +94,11 @@ final class ManagedWork {
     return told;
   }
 
+  /** Reports whether a close must leave the locks taken. The caller has the session's monitor. */
+  boolean needsLocks() {
+    return !returned && !hold.unlocked && !hold.isRevoked && (hold.endReason == null || hold.kept);
+  }
+
   /** Reports whether the thread was interrupted from here, and takes that interrupt back. */
   synchronized boolean returned() {
     returned = true;
@@ -109,19 +115,24 @@ final class ManagedWork {
         () -> {
           hold.session.works.remove(this);
           hold.work = null;
+          if (hold.session.outlived) {
+            hold.session.wake();
+          }
         });
     finished.countDown();
   }
 
-  /** Waits until the work has finished, or the grace, which began at this nanoTime, has ended. */
-  void awaitWithin(Duration grace, long began) throws InterruptedException {
+  /**
+   * Waits until the work has finished, or the grace, which began at this nanoTime, has ended.
+   * Returns the warning if the work still runs.
+   */
+  Optional<String> awaitWithin(Duration grace, long began) throws InterruptedException {
     finished.await(began + grace.toNanos() - System.nanoTime(), NANOSECONDS);
     unwatched.complete(null);
-    if (!returned) {
-      String text =
-          ": the work did not return within the grace of %d ms, and goes on without the lock";
-      warn(hold + text.formatted(grace.toMillis()));
-    }
+    boolean keeps = Monitor.call(hold.session, this::needsLocks);
+    String text = "%s: the work did not return within the grace of %d ms, and %s";
+    String rest = keeps ? "keeps the lock until it does" : "goes on without the lock";
+    return returned ? Optional.empty() : Optional.of(text.formatted(hold, grace.toMillis(), rest));
   }
 
   private synchronized void interrupt() {
@@ -137,7 +148,7 @@ final class ManagedWork {
   }
 
   // java.util.logging drops its handlers as soon as the JVM begins to shut down.
-  private static void warn(String text) {
+  static void warn(String text) {
     try {
       Runtime.getRuntime().removeShutdownHook(new Thread());
     } catch (IllegalStateException shuttingDown) {

@@ -21,8 +21,8 @@ import java.util.concurrent.locks.Condition;
  * <p>In the second case the client logs a warning, and outer code that still uses the lost hold
  * gets LOST. The client remembers a lost hold until its thread unlocks it.
  *
- * <p>Do not use it in coroutines or reactive code: all tasks that share the holder's thread would
- * get in. See docs/reactive.md.
+ * <p>Coroutines and reactive tasks share threads, so they need docs/reactive.md. Locking it again
+ * throws IllegalStateException if the stack shows that another Kotlin coroutine holds it.
  */
 public final class Mutex implements java.util.concurrent.locks.Lock {
   /** A timeout below this is raised for the first attempt, so that a free lock is granted. */
@@ -61,11 +61,15 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
     private boolean disowned; // the thread was told that it does not hold the lock
     private boolean logged;
     private Hold replaced; // a lost hold, which outer code may still use and unlock
+    private Entry entry; // the last lock by a coroutine that is not undone yet, or null
 
     private Hold(Lock lock) {
       this.lock = lock;
     }
   }
+
+  /** A lock by a coroutine, which raised the hold's count to this. */
+  private record Entry(CoroutineCall call, long count, Entry outer) {}
 
   Mutex(Client client, String name, Map<Thread, Map<String, Hold>> holds) {
     this.client = client;
@@ -119,6 +123,9 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
   @Override
   public void unlock() {
     Hold hold = hold();
+    if (hold.entry != null && hold.entry.count == hold.count) {
+      hold.entry = hold.entry.outer;
+    }
     if (--hold.count == 0) {
       Map<String, Hold> own = holds.get(Thread.currentThread());
       if (hold.replaced != null) {
@@ -136,26 +143,27 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
   /**
    * For adapters: runs work in this thread, which has locked the mutex, and then undoes that lock.
    * The work is interrupted like that of {@link Client#lead}. Its own exception wins over LOST,
-   * unless it only reports that interrupt. This does not wait for a future, a stream or a publisher
-   * that the work returns.
+   * unless it only reports that interrupt.
+   *
+   * <p>If this unlock is the last, the result cannot run after it. A future is awaited, also in an
+   * array, list or set. A stream is read to its end, and replaced by one with the same elements.
+   *
+   * @throws IllegalStateException for a result that only its consumer would start, such as a Mono
    */
   public <T> T runAndUnlock(Callable<T> work) throws Exception {
     Hold own = hold();
     Request hold = own.lock.hold;
     boolean nested = hold.work != null; // only this thread sets it
     ManagedWork managed = nested ? null : new ManagedWork(hold, Thread.currentThread());
-    T result;
-    boolean late;
     try (AutoCloseable finishing = nested ? null : managed::finish;
         AutoCloseable unlocking = this::unlock) {
-      result = nested ? work.call() : managed.call(work);
-      // If the mutex stays locked, outer code can still finish the result under the lock.
-      late = own.count == 1 && client.lateWork.needsWarning(result);
+      return nested ? work.call() : managed.call(() -> finish(own, work.call()));
     }
-    if (late) { // only now, so that a logger that blocks does not keep the lock
-      client.lateWork.warn(name, result);
-    }
-    return result;
+  }
+
+  // If the mutex stays locked, outer code can still finish the result under the lock.
+  private static <T> T finish(Hold own, T result) throws ReflectiveOperationException {
+    return own.count > 1 ? result : new LateWork(own.lock.hold).finish(result);
   }
 
   /** Returns the fencing token of this thread's hold. */
@@ -200,6 +208,8 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
   private boolean enter(Lock lock) {
     try {
       Hold hold = new Hold(lock);
+      CoroutineCall call = CoroutineCall.current();
+      hold.entry = call == null ? null : new Entry(call, 1, null);
       Hold lost = holdOrNull();
       if (lost != null) {
         if (!lost.logged) {
@@ -226,6 +236,14 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
       return false;
     }
     hold.lock.token(); // throws if it is lost
+    CoroutineCall call = CoroutineCall.current();
+    if (hold.entry != null && (call == null || !call.continues(hold.entry.call))) {
+      throw new IllegalStateException(
+          this
+              + " belongs to a thread, and another coroutine of this thread seems to hold it."
+              + " In coroutines, use withLock of docs/reactive.md");
+    }
+    hold.entry = call == null ? null : new Entry(call, hold.count + 1, hold.entry);
     hold.count++;
     return true;
   }

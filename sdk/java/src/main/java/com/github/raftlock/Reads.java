@@ -28,7 +28,7 @@ final class Reads {
     String lastAnswer = "the agent or the leader has not answered";
     String trouble = lastAnswer;
     for (; leftMs.getAsLong() > 0; Thread.sleep(RETRY_MS)) {
-      if (session.closed) {
+      if (session.closed || session.outlived) {
         throw new RaftLockException("CLOSED", subject + "the client was closed");
       }
       String path = Connection.path(session.socket);

@@ -48,6 +48,7 @@ final class Request {
   volatile boolean needsTaker; // only the thread that took it can unlock it
   volatile String whyQueued; // null until the request has reached the lock's queue
   volatile boolean isRevoked;
+  volatile boolean kept; // a close has ended the handle, but work may still be inside the lock
   volatile String endReason; // null until the wait or the hold is over
   private String endMessage;
   private boolean orphaned;
@@ -135,7 +136,7 @@ final class Request {
   }
 
   void announceRevoked(long now) {
-    boolean isNews = !isRevoked && endReason == null;
+    boolean isNews = !isRevoked && (endReason == null || kept);
     isRevoked = true; // before another thread can hear of it
     if (isNews) {
       long seconds = Math.max(frozen - now + 999, 0) / 1000;
@@ -147,6 +148,14 @@ final class Request {
     revoked.settle(future -> future.complete(Session.REVOKED));
   }
 
+  /** Ends the handle of a hold, whose lock stays taken until the next call of {@link #end}. */
+  void keep() {
+    if (endReason == null) {
+      kept = true;
+      end("CLOSED", Session.CLOSED);
+    }
+  }
+
   /**
    * Ends the wait or the hold, which makes it lost unless the reason is RELEASED. Only the first
    * reason counts. If it throws, it can be repeated.
@@ -156,7 +165,12 @@ final class Request {
       boolean isLoss = token != 0 && !reason.equals("RELEASED");
       endMessage = this + (isLoss ? ": lost: " : ": ") + what;
       endReason = isLoss ? "LOST" : reason;
-      if (isLoss && !session.closed) {
+      if (isLoss && !session.closed && !kept) {
+        warn("lost: " + what);
+      }
+    } else if (kept) {
+      kept = false;
+      if (!unlocked && !session.closed) {
         warn("lost: " + what);
       }
     }

@@ -85,6 +85,7 @@ class ElectionTest {
       Session.daemon("test", leading).start();
       working.acquire();
       closing.close();
+      mayReturn.release();
       assertTrue(client.lock("leader").isValid());
     } finally {
       mayReturn.release();

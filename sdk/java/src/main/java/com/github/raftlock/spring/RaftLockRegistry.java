@@ -21,8 +21,9 @@ import org.springframework.integration.util.CheckedRunnable;
  * closed. All four forms are declared here, because Spring Integration 7 would erase the types of
  * inherited ones.
  *
- * <p>Its locks belong to a thread, and executeLocked does not wait for a Mono or a future that the
- * work returns. For Kotlin coroutines and Reactor, see docs/reactive.md.
+ * <p>executeLocked waits for a future that the work returns, reads a stream to its end, and refuses
+ * a Mono: see {@link Mutex#runAndUnlock}. Its locks belong to a thread, so Kotlin coroutines and
+ * Reactor need docs/reactive.md.
  */
 public final class RaftLockRegistry implements ExpirableLockRegistry {
   private final Client client;
@@ -39,7 +40,7 @@ public final class RaftLockRegistry implements ExpirableLockRegistry {
     this(new Client(), prefix);
   }
 
-  /** Creates a registry that uses this client. Closing the client releases the locks. */
+  /** Creates a registry that uses this client: see {@link Client#close}. */
   public RaftLockRegistry(Client client, String prefix) {
     this.client = Objects.requireNonNull(client, "client");
     this.prefix = Objects.requireNonNull(prefix, "prefix");

@@ -1,0 +1,92 @@
+package com.github.raftlock;
+
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.CompletionStage;
+import java.util.concurrent.Future;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+
+/**
+ * When the code behind a result runs, judged by its class alone. Libraries appear by name, because
+ * the client does not depend on them.
+ */
+enum ResultKind {
+  /** It has no code that a consumer would start. */
+  VALUE,
+  STAGE,
+  FUTURE,
+  /** Kotlin's Job or Deferred. */
+  JOB,
+  /** It runs when somebody consumes it. */
+  LAZY,
+  /** An array, or a list or set of the JDK. Reading another collection could load it. */
+  GROUP;
+
+  private static final Set<String> LAZY_TYPES =
+      Set.of(
+          "java.util.concurrent.Flow$Publisher",
+          "org.reactivestreams.Publisher",
+          "io.reactivex.rxjava3.core.CompletableSource",
+          "io.reactivex.rxjava3.core.MaybeSource",
+          "io.reactivex.rxjava3.core.ObservableSource",
+          "io.reactivex.rxjava3.core.SingleSource",
+          "io.smallrye.mutiny.Uni",
+          "kotlin.sequences.Sequence",
+          "kotlin.sequences.SequenceScope",
+          "kotlinx.coroutines.flow.Flow");
+
+  /** Publishers that only have values, or that others feed whether or not anybody subscribes. */
+  private static final Set<String> HARMLESS_TYPES =
+      Set.of(
+          "java.util.concurrent.SubmissionPublisher",
+          "reactor.core.Fuseable$ScalarCallable",
+          "reactor.core.publisher.FluxArray",
+          "reactor.core.publisher.Sinks$Empty",
+          "reactor.core.publisher.Sinks$Many",
+          "io.reactivex.rxjava3.internal.operators.completable.CompletableEmpty",
+          "io.reactivex.rxjava3.internal.operators.single.SingleJust",
+          "io.reactivex.rxjava3.operators.ScalarSupplier",
+          "io.reactivex.rxjava3.processors.FlowableProcessor",
+          "io.reactivex.rxjava3.subjects.CompletableSubject",
+          "io.reactivex.rxjava3.subjects.MaybeSubject",
+          "io.reactivex.rxjava3.subjects.SingleSubject",
+          "io.reactivex.rxjava3.subjects.Subject",
+          "io.smallrye.mutiny.operators.uni.builders.UniCreateFromKnownItem",
+          "kotlinx.coroutines.flow.SharedFlow");
+
+  private static final ClassValue<ResultKind> KINDS =
+      new ClassValue<>() {
+        @Override
+        protected ResultKind computeValue(Class<?> type) {
+          return classify(type);
+        }
+      };
+
+  static ResultKind of(Object result) {
+    return KINDS.get(result.getClass());
+  }
+
+  private static ResultKind classify(Class<?> type) {
+    Set<String> names = ancestry(type).map(Class::getName).collect(Collectors.toSet());
+    boolean collection = List.class.isAssignableFrom(type) || Set.class.isAssignableFrom(type);
+    if (CompletionStage.class.isAssignableFrom(type)) {
+      return STAGE;
+    } else if (Future.class.isAssignableFrom(type)) {
+      return FUTURE;
+    } else if (names.contains(KotlinJob.TYPE)) {
+      return JOB;
+    } else if (Object[].class.isAssignableFrom(type)
+        || collection && type.getClassLoader() == null) {
+      return GROUP;
+    }
+    boolean lazy = names.stream().anyMatch(LAZY_TYPES::contains);
+    return lazy && names.stream().noneMatch(HARMLESS_TYPES::contains) ? LAZY : VALUE;
+  }
+
+  private static Stream<Class<?>> ancestry(Class<?> type) {
+    Stream<Class<?>> superclass = Stream.ofNullable(type.getSuperclass());
+    Stream<Class<?>> parents = Stream.concat(superclass, Stream.of(type.getInterfaces()));
+    return Stream.concat(Stream.of(type), parents.flatMap(ResultKind::ancestry));
+  }
+}

@@ -1,0 +1,136 @@
+package com.github.raftlock;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.github.raftlock.spring.RaftLockRegistry;
+import java.time.Duration;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.springframework.context.support.GenericApplicationContext;
+
+/** Closes a client whose work outlives the grace. */
+@Timeout(120)
+class CloseTest {
+  private static final Duration HOUR = Duration.ofHours(1);
+
+  @AutoClose private final TestAgent agent = new TestAgent();
+  private final Client client = new Client(agent.socket(), HOUR, Duration.ZERO);
+  private final Client rival = agent.client();
+  private final CompletableFuture<Lock> inner = new CompletableFuture<>();
+  private final CompletableFuture<Void> mayReturn = new CompletableFuture<>();
+
+  @AfterEach
+  void endTheWork() {
+    mayReturn.complete(null);
+  }
+
+  private void work() throws InterruptedException {
+    inner.complete(client.lock("inner"));
+    mayReturn.join();
+  }
+
+  private FutureTask<?> begin(Callable<?> caller) {
+    FutureTask<?> call = new FutureTask<>(caller);
+    Session.daemon("test", call).start();
+    inner.join();
+    return call;
+  }
+
+  private void leadAndClose(LockOptions options) throws InterruptedException {
+    CompletableFuture<Lock> term = new CompletableFuture<>();
+    begin(
+        () -> {
+          client.lead(
+              "outer",
+              options,
+              lock -> {
+                term.complete(lock);
+                work();
+              });
+          return null;
+        });
+    client.close();
+    client.close();
+    assertFalse(term.join().isValid());
+    assertKept();
+  }
+
+  private void assertKept() throws InterruptedException {
+    assertFalse(inner.join().isValid());
+    assertEquals("CLOSED", assertThrows(RaftLockException.class, () -> client.lock("a")).reason());
+    assertEquals("CLOSED", assertThrows(RaftLockException.class, () -> client.get("a")).reason());
+    assertTrue(rival.tryLock("outer").isEmpty());
+    assertTrue(rival.tryLock("inner").isEmpty());
+  }
+
+  private void awaitFree() throws InterruptedException {
+    rival.lock("outer");
+    rival.lock("inner");
+  }
+
+  @Test
+  void springClosesTheBeanAndTheLocksStayUntilTheWorkReturns() throws Exception {
+    GenericApplicationContext spring = new GenericApplicationContext();
+    spring.registerBean(Client.class, () -> client);
+    spring.refresh();
+    RaftLockRegistry registry = new RaftLockRegistry(spring.getBean(Client.class), "");
+    final FutureTask<?> call =
+        begin(
+            () -> {
+              registry.executeLocked("outer", () -> work());
+              return null;
+            });
+    spring.close();
+    assertKept();
+    mayReturn.complete(null);
+    awaitFree();
+    String said = assertThrows(ExecutionException.class, call::get).getCause().getMessage();
+    assertTrue(said.endsWith("The work ran to its end, so its writes may have been committed."));
+  }
+
+  @Test
+  void lossFreesTheOtherLocks() throws Exception {
+    leadAndClose(new LockOptions());
+    agent.lose("outer");
+    awaitFree();
+  }
+
+  @Test
+  void revocationFreesTheLocks() throws Exception {
+    leadAndClose(new LockOptions());
+    ProcessBuilder admin = new ProcessBuilder("raftlock", "admin", "force-release", "outer");
+    admin.environment().put("RAFTLOCK_ADMIN_SOCKET", agent.adminSocket());
+    assertEquals(0, admin.start().waitFor());
+    awaitFree();
+  }
+
+  @Test
+  void maximumTimeFreesTheLocks() throws Exception {
+    try (Log log = new Log()) {
+      leadAndClose(new LockOptions().holdAtMost(HOUR));
+      synchronized (client.session) {
+        client.session.works.forEach(work -> work.hold.limit = client.session.clock.millis());
+        client.session.wake();
+      }
+      awaitFree();
+      log.await("maximum time");
+    }
+  }
+
+  @Test
+  void lockThatIsClosedIsFreeAtOnce() throws Exception {
+    leadAndClose(new LockOptions());
+    assertThrows(RaftLockException.class, inner.join()::close);
+    rival.lock("inner");
+    assertTrue(rival.tryLock("outer").isEmpty());
+  }
+}
