@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"context"
 	"io"
-	"sync"
 	"time"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
@@ -18,7 +17,7 @@ type Stepwise struct{ s *Session }
 // NewStepwise returns a session that has not connected yet. Its id and secret are read from random.
 func NewStepwise(clock func() time.Duration, ttl time.Duration, random []byte) Stepwise {
 	s, err := newSession(config{clock: clock, ttl: ttl, rand: bytes.NewReader(random), log: noLog, getpid: func() int { return 1 },
-		listPart: listPartMax, wrongUnits: new(sync.Map)})
+		listPart: listPartMax})
 	if err != nil {
 		panic(err)
 	}
