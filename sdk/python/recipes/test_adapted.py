@@ -198,9 +198,7 @@ def apscheduler_has_busy_threads(site: Site) -> None:
 
 def schedule_has_a_slow_job(site: Site) -> None:
     """Another job is due first, and outlasts the minimum time. SIGTERM waits for it."""
-    service = recipe(
-        "schedule_has_a_slow_job", ("at_least=30", "at_least=10"), ("schedule.every", SLOW_JOB + r"\g<0>")
-    )
+    service = recipe("test_schedule", ("at_least=30", "at_least=10"), ("schedule.every", SLOW_JOB + r"\g<0>"))
     time.sleep(20 if time.time() % 60 > 40 else 0)  # so that both begin in the same minute
     hosts = [site.start(host, service) for host in "ab"]
     site.await_runs(1)
@@ -216,9 +214,7 @@ def schedule_has_a_slow_job(site: Site) -> None:
 
 def huey_starts_at_different_times(site: Site) -> None:
     """A consumer checks the time when it starts."""
-    service = recipe(
-        "huey_starts_at_different_times", ("RedisHuey", "SqliteHuey"), ('minute="0"', 'minute="*"')
-    )
+    service = recipe("test_huey", ("RedisHuey", "SqliteHuey"), ('minute="0"', 'minute="*"'))
     for host in "ab":
         site.start(host, service, "-m huey.bin.huey_consumer service.huey --graceful-signal TERM")
         site.await_log(host, " executed in ")
@@ -297,8 +293,6 @@ SCENARIOS = [
     apscheduler_in_other_time_zones,
     apscheduler_is_paused,
     apscheduler_has_busy_threads,
-    schedule_has_a_slow_job,
-    huey_starts_at_different_times,
     celery_starts_at_different_times,
     celery_is_down_when_a_run_is_due,
     uvicorn_pauses_longer_than_a_step_may_take,
@@ -328,10 +322,19 @@ def side_by_side(
 
 @pytest.fixture(scope="module")
 def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[Scenario, Future[None]]]:
-    with side_by_side(SCENARIOS, tmp_path_factory) as futures:
+    scenarios = [*SCENARIOS, huey_starts_at_different_times, schedule_has_a_slow_job]
+    with side_by_side(scenarios, tmp_path_factory) as futures:
         yield futures
 
 
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_adapted(running: dict[Scenario, Future[None]], scenario: Scenario) -> None:
     running[scenario].result()
+
+
+def test_huey(running: dict[Scenario, Future[None]]) -> None:
+    running[huey_starts_at_different_times].result()
+
+
+def test_schedule(running: dict[Scenario, Future[None]]) -> None:
+    running[schedule_has_a_slow_job].result()
