@@ -314,8 +314,9 @@ def test_leaving_the_block_of_a_lock_that_has_ended(agent, timeout, end, caplog)
         with raftlock.Client(agent.socket) as client, Lock(client, "redis/left", timeout, **more) as lock:
             end(lock)
 
-    with pytest.raises(LockError):
+    with pytest.raises(LockError) as raised:
         leave()
+    assert ("may have been committed" in str(raised.value)) == (end is take_away)
     leave(raise_on_release_error=False)
     assert "was not held any more" in caplog.text
 

@@ -34,6 +34,7 @@ from raftlock._errors import (
     StaleTokenError,
     WaitTimeout,
 )
+from raftlock._lock import RAN_TO_ITS_END
 from raftlock._lock import Lock as Handle
 from raftlock._log import log
 from raftlock._outer import OuterLocks, name_lost_lock
@@ -371,6 +372,9 @@ class BaseLock(Generic[C]):
         except ForkedError:
             pass  # the parent is in the same block, and releases the lock at its end
         except LockError as err:
+            if kind is None and isinstance(err, LockNotOwnedError):
+                err.message = f"{err.args[0]}. {RAN_TO_ITS_END}"
+                err.args = (err.message,)
             if self.raise_on_release_error:
                 raise
             log.warning("lock %r was not held any more at the end of its block: %s", self.name, err)
