@@ -111,6 +111,7 @@ func handleRequests(r reader, s section) {
 	has(1, 9, 1)
 	other.send(1, "")(http.StatusBadRequest)
 	r.terminal(`psql -c "UPDATE items SET stock = 0"`).exits(1, `raftlock_fence\('item-1'`)
+	r.terminal(`psql -c "DELETE FROM orders"`).exits(1, `raftlock_fence\('item-1'`)
 	r.terminal(`psql -c "INSERT INTO items VALUES (2, 2), (3, 2), (4, 2)"`).exits(0)
 
 	pauses := []struct {

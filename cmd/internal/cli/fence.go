@@ -30,7 +30,8 @@ func newFence() *cobra.Command {
 		Short: "Print the code with which a database refuses stale tokens",
 		Long: `Prints SQL for postgres, mysql or mariadb, or a Lua script for redis or valkey. It connects to
 nothing: give the output to the store's client or to your migration tool. Installing it again is
-harmless. docs/fencing.md says how to call it, and has the triggers that each PostgreSQL table needs.`,
+harmless. docs/fencing.md says how to call it. In PostgreSQL, each table also needs the
+triggers from that page.`,
 		Example: `  raftlock fence postgres | psql --set ON_ERROR_STOP=1
   raftlock fence mysql | mysql shop
   raftlock fence redis > fence.lua`,
