@@ -96,6 +96,7 @@ var others = []string{
 	"from-file", "for", "labels", "restart", "image", "image-pull-policy", "command", "dry-run", "local", "external-name", "cert", "key", // kubectl
 	"set", "set-json", "create-namespace", "force-conflicts", "take-ownership", "server-side", // helm
 	"disable-triggers", "routines", "init-command", "liquibase", "changeset", // pg_dump, mysqldump, mysql, Liquibase
+	"queues", "graceful-signal", // Celery, huey
 	"enable-feature",                // prometheus
 	"without-lock", "without-guard", // examples
 	"python", "grpc", // of protoc: --python_out
