@@ -150,6 +150,7 @@ func TestWrongTerms(t *testing.T) {
 		{"--permits 4097", false, "must be between 1 and 4096, got"},
 		{"--permits many", false, "many"},
 		{"--hold-at-least 8785h", false, "must be between 0 and 8784h0m0s, got"},
+		{"--hold-at-least 500us", false, "--hold-at-least must be 0 or at least 1ms, got 500µs"},
 		{"--hold-at-least -1s", false, "must be between 0 and 8784h0m0s, got"},
 		{"--hold-at-least 5x", false, "such as 500ms, 5s or 1m30s"},
 		{"--hold-at-most -1s", true, "--hold-at-most must not be negative, got -1s"},

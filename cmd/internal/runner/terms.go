@@ -42,6 +42,9 @@ func (t Terms) Validate() error {
 	if t.AtLeast < 0 || t.AtLeast > raftlock.HoldAtLeastMax {
 		wrong = append(wrong, fmt.Errorf("--hold-at-least must be between 0 and %v, got %v", raftlock.HoldAtLeastMax, t.AtLeast))
 	}
+	if t.AtLeast > 0 && t.AtLeast < time.Millisecond {
+		wrong = append(wrong, fmt.Errorf("--hold-at-least must be 0 or at least 1ms, got %v", t.AtLeast))
+	}
 	if t.AtMost < 0 {
 		wrong = append(wrong, fmt.Errorf("--hold-at-most must not be negative, got %v", t.AtMost))
 	}
