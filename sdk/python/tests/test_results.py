@@ -2,6 +2,7 @@
 
 import asyncio
 import subprocess
+import sys
 import threading
 import time
 import weakref
@@ -269,3 +270,54 @@ def test_a_guard_waits_for_futures():
         assert guarded(lambda: [pool.submit(time.sleep, 0.05)])()[0].done()
     with pytest.raises(TypeError, match="the guard of 'a'"):
         guarded(lambda: [asyncio.sleep(0)])()
+
+
+def test_a_scheduled_job_keeps_its_lock_until_all_of_a_failed_gather_has_ended(agent, client):
+    async def main():
+        first, second = asyncio.Future(), asyncio.Future()
+        once = raftlock.scheduled("results/gather", at_least=0, at_most=60, socket=agent.socket)
+        both = once(lambda: asyncio.gather(first, second))()
+        first.set_exception(KeyError())
+        with pytest.raises(KeyError):
+            await both
+        await asyncio.sleep(0.1)
+        assert client.get("results/gather").held
+        second.set_result(1)
+
+    asyncio.run(main())
+    client.lock("results/gather", timeout=30).release()
+
+
+def test_a_scheduled_job_keeps_its_lock_for_a_child_process_of_asyncio(agent, client):
+    @raftlock.scheduled("results/child", at_least=0, at_most=60, socket=agent.socket)
+    async def job():
+        return await asyncio.create_subprocess_exec("cat", stdin=subprocess.PIPE)
+
+    async def main():
+        child = await job()
+        held = client.get("results/child").held
+        await child.communicate(b"\n")
+        assert held
+
+    asyncio.run(main())
+    client.lock("results/child", timeout=30).release()
+
+
+@pytest.mark.parametrize("stays", [True, False])
+def test_the_exit_waits_for_a_scheduled_jobs_child_process_but_not_for_a_future(agent, client, stays):
+    name = f"results/exit/{stays}"
+    result = "subprocess.Popen('cat')" if stays else "concurrent.futures.Future()"
+    program = f"""if True:
+        import concurrent.futures, subprocess, raftlock
+        once = raftlock.scheduled({name!r}, at_least=0, at_most=600, socket={str(agent.socket)!r})
+        once(lambda: [concurrent.futures.Future(), {result}])()
+        print(flush=True)"""
+    with subprocess.Popen([sys.executable, "-c", program], stdin=-1, stdout=-1) as script:
+        script.stdout.readline()
+        if stays:
+            with pytest.raises(subprocess.TimeoutExpired):
+                script.wait(1)
+            assert client.get(name).held
+        script.stdin.close()
+        assert script.wait(30) == 0
+    client.lock(name, timeout=30).release()

@@ -26,10 +26,17 @@ PAUSE_MIN, PAUSE_MAX = 0.001, 0.05
 
 _FUTURES = (asyncio.Future, concurrent.futures.Future)
 _LAZY = (CoroutineType, GeneratorType, AsyncGeneratorType)
+
+
+def _has_exited(child: Any) -> bool:
+    return child.poll() is not None
+
+
 # The other types of work that has begun: the module, the class, and whether one has ended.
 _OTHERS: tuple[tuple[str, str, Callable[[Any], bool]], ...] = (
     ("threading", "Thread", lambda it: not it.is_alive()),
-    ("subprocess", "Popen", lambda it: it.poll() is not None),
+    ("subprocess", "Popen", _has_exited),
+    ("asyncio.subprocess", "Process", lambda it: it.returncode is not None or not it._loop.is_running()),
     ("multiprocessing.process", "BaseProcess", lambda it: not it.is_alive()),
     ("multiprocessing.pool", "ApplyResult", lambda it: it.ready()),
     ("gevent", "Greenlet", lambda it: not it),
@@ -65,6 +72,10 @@ class Result:
                     self._read(part)
             self._begun.popleft()
         return False
+
+    def child_processes(self) -> list[object]:
+        """Return the parts that would go on after this process has exited."""
+        return [part for part, has_ended in self._begun if has_ended is _has_exited]
 
     def wait(self, unless: Callable[[], bool] = lambda: False) -> None:
         """Block until the parts that have begun have ended, or `unless` returns True."""

@@ -87,8 +87,8 @@ def scheduled(
 
     The job can be async, or a generator, also behind other decorators. If it returns an awaitable, a
     future, a generator or an async generator, the lock is held until that has finished, or is closed
-    or garbage-collected. So it is for a list of futures, a thread or a child process. A list of coroutines
-    or generators raises TypeError.
+    or garbage-collected. So it is for a list of futures, a thread or a child process. This process's exit
+    waits for such a child, at most until at_most ends. A list of coroutines or generators raises TypeError.
 
     If an async job or a generator is skipped, you can still await its result, or iterate over it,
     provided that the other decorators use functools.wraps. Only an async function takes the lock
@@ -276,27 +276,38 @@ class _Run:
         return result
 
     def _future_done(self, future: asyncio.Future[Any] | concurrent.futures.Future[Any]) -> None:
-        # Read the exception only for release_on_error: reading it stops asyncio from logging it.
-        error = future.exception() if self._release_on_error and not future.cancelled() else None
-        self._end_unseen(error)
+        parts = self.parts_of(future)  # a gather ends at its first error, before its other tasks
+        if parts.is_running():
+            self._end_in_background(parts)
+        else:
+            self._end_unseen(parts.error)
 
     def parts_of(self, result: object) -> Result:
         """Look for unfinished work in any other result, such as a list of futures."""
+        # Read exceptions only for release_on_error: reading one stops asyncio from logging it.
         return Result(result, f"lock {self._held.name!r}", consume=self._release_on_error)
 
     def end_after(self, parts: Result) -> None:
         """Release the lock when these parts have ended. As with one future, the caller need not wait."""
-
-        def follow() -> None:
-            parts.wait(unless=self._held.lost.is_set)
-            self._end_unseen(parts.error)
-
         if parts.is_running():
-            self.work.awaits_result()
-            threading.Thread(target=follow, name="raftlock-result", daemon=True).start()
+            self._end_in_background(parts)
         else:
             self.end(parts.error)
         parts.refuse_lazy()
+
+    def _end_in_background(self, parts: Result) -> None:
+        is_lost = self._held.lost.is_set
+
+        def follow() -> None:
+            parts.wait(unless=is_lost)
+            self._end_unseen(parts.error)
+
+        self.work.awaits_result()
+        if children := parts.child_processes():
+            # This thread is no daemon, because an exit would free the lock while they run.
+            wait = self.parts_of(children).wait
+            threading.Thread(target=wait, args=[is_lost], name="raftlock-child", daemon=False).start()
+        threading.Thread(target=follow, name="raftlock-result", daemon=True).start()
 
     def _end_unseen(self, error: BaseException | None) -> None:
         try:

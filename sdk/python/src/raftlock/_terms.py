@@ -12,8 +12,6 @@ from raftlock._errors import InvalidError
 from raftlock._proto import session_pb2 as pb
 from raftlock._timeouts import time_limit
 
-# A shorter minimum time, in seconds, has the wrong unit, and would let a job run on several hosts.
-HOLD_AT_LEAST_MIN = 0.001
 # These are limits of the cluster.
 PERMITS_MAX = 4096
 HOLD_AT_LEAST_MAX = 366 * 24 * 3600  # seconds
@@ -56,10 +54,8 @@ def make_terms(
 def minimum_seconds(parameter: str, time: float | timedelta) -> float:
     """Check a minimum time, and return it in seconds."""
     seconds = to_seconds(parameter, time)
-    if seconds != 0 and not HOLD_AT_LEAST_MIN <= seconds <= HOLD_AT_LEAST_MAX:  # also refuses NaN
-        raise InvalidError(
-            f"{parameter} must be 0, or {HOLD_AT_LEAST_MIN} to {HOLD_AT_LEAST_MAX} seconds, got {time!r}"
-        )
+    if not 0 <= seconds <= HOLD_AT_LEAST_MAX:  # also refuses NaN
+        raise InvalidError(f"{parameter} must be 0 to {HOLD_AT_LEAST_MAX} seconds, got {time!r}")
     return seconds
 
 
