@@ -5,6 +5,7 @@ import static java.util.concurrent.TimeUnit.MILLISECONDS;
 import java.util.Arrays;
 import java.util.Collection;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletionStage;
@@ -125,6 +126,9 @@ final class LateWork {
 
   private static List<Object> elementsOf(Object group) {
     try {
+      if (group instanceof Map<?, ?> map) {
+        return elementsOf(map.values());
+      }
       return Arrays.asList(
           group instanceof Object[] array ? array : ((Collection<?>) group).toArray());
     } catch (RuntimeException unreadable) {

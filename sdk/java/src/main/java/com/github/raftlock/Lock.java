@@ -81,9 +81,7 @@ public final class Lock implements AutoCloseable {
    *     changed then
    */
   public void extend(Duration holdAtMost, Duration holdAtLeast) {
-    LockOptions times = new LockOptions().holdAtMost(holdAtMost);
-    // ShedLock passes what is left of a minimum time, so a tiny one is allowed here.
-    times.holdAtLeastMs = LockOptions.millis("holdAtLeast", holdAtLeast, 0, LockOptions.LONGEST);
+    LockOptions times = new LockOptions().holdAtMost(holdAtMost).holdAtLeast(holdAtLeast);
     try {
       replace(times);
     } catch (RaftLockException e) {

@@ -53,9 +53,7 @@ public final class LockOptions {
    * The lock stays taken for this long, even if it is closed or the process dies: 366 days at most.
    */
   public LockOptions holdAtLeast(Duration time) {
-    long ms = millis("holdAtLeast", time, 0, LONGEST);
-    require(ms > 0 || time.isZero(), "holdAtLeast must be 0 or at least 1 ms", time);
-    holdAtLeastMs = ms;
+    holdAtLeastMs = millis("holdAtLeast", time, 0, LONGEST);
     return with("hold_at_least_ms", holdAtLeastMs);
   }
 

@@ -146,7 +146,8 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
    * unless it only reports that interrupt.
    *
    * <p>If this unlock is the last, the result cannot run after it. A future is awaited, also in an
-   * array, list or set. A stream is read to its end, and replaced by one with the same elements.
+   * array, list, set or map. A stream is read to its end, and replaced by one with the same
+   * elements.
    *
    * @throws IllegalStateException for a result that only its consumer would start, such as a Mono
    */

@@ -1,6 +1,7 @@
 package com.github.raftlock;
 
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Future;
@@ -20,7 +21,7 @@ enum ResultKind {
   JOB,
   /** It runs when somebody consumes it. */
   LAZY,
-  /** An array, or a list or set of the JDK. Reading another collection could load it. */
+  /** An array, or a list, set or map of the JDK. Reading another collection could load it. */
   GROUP;
 
   private static final Set<String> LAZY_TYPES =
@@ -69,7 +70,8 @@ enum ResultKind {
 
   private static ResultKind classify(Class<?> type) {
     Set<String> names = ancestry(type).map(Class::getName).collect(Collectors.toSet());
-    boolean collection = List.class.isAssignableFrom(type) || Set.class.isAssignableFrom(type);
+    boolean collection =
+        Stream.of(List.class, Set.class, Map.class).anyMatch(each -> each.isAssignableFrom(type));
     if (CompletionStage.class.isAssignableFrom(type)) {
       return STAGE;
     } else if (Future.class.isAssignableFrom(type)) {

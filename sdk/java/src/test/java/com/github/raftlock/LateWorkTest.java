@@ -14,6 +14,7 @@ import java.lang.reflect.Proxy;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
@@ -103,6 +104,7 @@ class LateWorkTest {
             CompletableFuture::completedFuture,
             future -> List.of(CompletableFuture.failedFuture(new IOException()), future),
             future -> new Object[] {null, future},
+            future -> Map.of("key", future),
             future -> {
               FutureTask<Object> task = new FutureTask<>(future::get);
               Session.daemon("test", task).start();

@@ -2,7 +2,6 @@ package com.github.raftlock;
 
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertSame;
-import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
@@ -33,9 +32,8 @@ class LockOptionsTest {
   }
 
   @Test
-  void minimumTimeThatWouldCountAsZeroIsRefused() {
-    LockOptions options = new LockOptions().holdAtLeast(Duration.ZERO);
-    options.holdAtLeast(Duration.ofMillis(1));
-    assertThrows(IllegalArgumentException.class, () -> options.holdAtLeast(Duration.ofNanos(300)));
+  void tinyRestOfAPeriodDoesNotSkipAJob() throws Exception {
+    LockOptions options = new LockOptions().holdAtLeast(Duration.ofNanos(300));
+    client.tryLock("rest", options).orElseThrow().close();
   }
 }
