@@ -25,7 +25,8 @@ export async function acquire(session: Session, name: string, options: LockOptio
   session.warnings.checkMinimum(holdAtLeastMs);
   const given = givenTrace(session, traceparent, tracestate);
   const span = new Span('acquire', { lock: name, try: once }, given);
-  const fields = { try: once, hold_at_least_ms: holdAtLeastMs, ...same, ...span.context };
+  const minimum = holdAtLeastMs && Math.ceil(holdAtLeastMs); // a computed time can have a fraction
+  const fields = { try: once, hold_at_least_ms: minimum, ...same, ...span.context };
   const request = new Request(name, fields, holdAtMostMs);
   const own = new OwnHolds(session.socketOption, name);
 

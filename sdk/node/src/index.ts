@@ -40,8 +40,8 @@ export class Client implements AsyncDisposable {
    * Work that has used lock.signal also gets LOST after a revocation or close(), which abort that signal.
    * After LOST, the work's writes may have been committed.
    *
-   * If the work returns an array, the lock is kept until the promises in it have settled. A generator or a cold
-   * Observable would run after the unlock, so such a result is a TypeError.
+   * If the work returns an array, a Set or a Map, the lock is kept until the promises in it have settled. A generator
+   * or a cold Observable would run after the unlock, so such a result is a TypeError.
    */
   withLock<T>(name: string, options: LockOptions, work: Work<T>): Promise<Awaited<T>>;
   withLock<T>(name: string, work: Work<T>): Promise<Awaited<T>>;

@@ -11,26 +11,35 @@ export interface Outcome<T> {
   take(): T;
 }
 
-/** Waits for the promises in an array, and refuses a result that runs only when somebody consumes it. */
+/** How a promise has ended. */
+type Settled = { value: unknown } | { error: unknown };
+
+/** Waits for the promises in a collection, and refuses a result that runs only when somebody consumes it. */
 export async function finish<T>(lock: string, result: T, warnings: Warnings): Promise<Outcome<T>> {
-  const { promises, lazy } = search(result);
+  const seen = new Set<unknown>();
+  const settled = new Map<unknown, Settled>();
   const failures: unknown[] = [];
-  const replacements = new Map<unknown, () => unknown>();
-  if (promises.size > 0) {
+  let lazy: string | undefined;
+  const begin = (value: unknown) => {
+    const found = search(value, seen);
+    lazy ??= found.lazy;
+    return found.promises.map(settle);
+  };
+  const settle = async (promise: unknown): Promise<void> => {
+    try {
+      const value = await promise;
+      settled.set(promise, { value });
+      await Promise.all(begin(value));
+    } catch (error) {
+      settled.set(promise, { error });
+      failures.push(error);
+    }
+  };
+  const waits = begin(result);
+  if (waits.length > 0) {
     const slow = `lock "${lock}": the work has returned promises that are still pending after ${OVERDUE_MS / 1000} s`;
     const timer = setTimeout(() => warnings.emit('pending', `${slow}. The call waits for them`), OVERDUE_MS).unref();
-    const settle = async (promise: unknown) => {
-      try {
-        const value = await promise;
-        // A query builder would run again for each await.
-        if (!types.isPromise(promise)) replacements.set(promise, () => Promise.resolve(value));
-      } catch (error) {
-        failures.push(error);
-        // This wait has handled the rejection. With a new promise, Node.js reports it if the caller does not look.
-        replacements.set(promise, () => Promise.reject(error));
-      }
-    };
-    await Promise.all([...promises].map(settle));
+    await Promise.all(waits);
     clearTimeout(timer);
   }
   if (lazy) {
@@ -38,21 +47,28 @@ export async function finish<T>(lock: string, result: T, warnings: Warnings): Pr
     const advice = 'Consume it inside the work. If it needs no lock, return it inside an object';
     throw new TypeError(`lock "${lock}": ${what}. ${advice}`, failures.length > 0 ? { cause: failures[0] } : {});
   }
-  return { failures, take: () => (replacements.size > 0 ? (replace(result, replacements, new Map()) as T) : result) };
+  // This wait has handled each rejection. With a new promise, Node.js reports it if the caller does not look.
+  // A query builder needs one too, because it would run again for each await.
+  const needsNewPromises = failures.length > 0 || ![...settled.keys()].every(types.isPromise);
+  return { failures, take: () => (needsNewPromises ? (replace(result, settled, new Map()) as T) : result) };
 }
 
-// Looks at the result and, if that is an array, at its elements and those of its arrays.
-function search(result: unknown): { promises: Set<unknown>; lazy?: string } {
-  const promises = new Set<unknown>();
-  const arrays = new Set<unknown[]>([[result]]);
+// Looks at the result and into its collections. It skips the promises and collections in seen, and adds the others.
+function search(result: unknown, seen: Set<unknown>): { promises: unknown[]; lazy?: string } {
+  const promises: unknown[] = [];
+  const groups: unknown[][] = [[result]];
   let lazy: string | undefined;
-  for (const array of arrays) {
-    for (const value of Object.values(array)) {
-      if (!canInspect(value)) continue;
+  for (const group of groups) {
+    for (const value of group) {
+      if (!canInspect(value) || seen.has(value)) continue;
       try {
-        if (Array.isArray(value)) arrays.add(value);
-        else if ('then' in value && typeof value.then === 'function') promises.add(value);
-        else lazy ??= describeLazy(value);
+        if (isCollection(value)) {
+          seen.add(value);
+          groups.push(Array.isArray(value) ? Object.values(value) : [...value.values()]);
+        } else if ('then' in value && typeof value.then === 'function') {
+          seen.add(value);
+          promises.push(value);
+        } else lazy ??= describeLazy(value);
       } catch {
         // The value inherits from a proxy that refuses unknown properties.
       }
@@ -61,20 +77,46 @@ function search(result: unknown): { promises: Set<unknown>; lazy?: string } {
   return { promises, lazy };
 }
 
+// A subclass of Set or Map, such as a cache, could not be copied.
+function isCollection(value: object): value is unknown[] | Set<unknown> | Map<unknown, unknown> {
+  const prototype = Object.getPrototypeOf(value);
+  return Array.isArray(value) || prototype === Set.prototype || prototype === Map.prototype;
+}
+
 // Any question to a proxy would run the application's code.
 function canInspect(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !types.isProxy(value);
 }
 
-// Copies the arrays, because the application may keep them, or have frozen them.
-function replace(value: unknown, replacements: Map<unknown, () => unknown>, copies: Map<unknown, unknown>): unknown {
+// Gives the result new promises. It copies the collections, because the application may keep them, or have frozen them.
+function replace(value: unknown, settled: Map<unknown, Settled>, copies: Map<unknown, unknown>): unknown {
   if (copies.has(value)) return copies.get(value);
-  if (!(canInspect(value) && Array.isArray(value))) return replacements.get(value)?.() ?? value;
-  const copy = value.slice();
-  copies.set(value, copy);
-  value.forEach((element, i) => {
-    copy[i] = replace(element, replacements, copies);
-  });
+  const inner = (element: unknown) => replace(element, settled, copies);
+  const remember = <C>(copy: C): C => {
+    copies.set(value, copy);
+    return copy;
+  };
+  const end = settled.get(value);
+  if (end && 'error' in end) return remember(Promise.reject(end.error));
+  if (end) {
+    const isFine = types.isPromise(value) && !(canInspect(end.value) && isCollection(end.value));
+    return isFine ? value : remember(Promise.resolve(end.value).then(inner));
+  }
+  if (!(canInspect(value) && isCollection(value))) return value;
+  if (Array.isArray(value)) {
+    const copy = remember(value.slice());
+    value.forEach((element, i) => {
+      copy[i] = inner(element);
+    });
+    return copy;
+  }
+  if (value instanceof Set) {
+    const copy = remember(new Set());
+    for (const element of value) copy.add(inner(element));
+    return copy;
+  }
+  const copy = remember(new Map());
+  for (const [key, element] of value) copy.set(key, inner(element));
   return copy;
 }
 

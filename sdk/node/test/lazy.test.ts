@@ -76,6 +76,30 @@ test('the lock is kept until all promises in an array have settled', async () =>
   ]);
 });
 
+test('promises are also awaited in a Set, in a Map, and in what a promise resolves to', async () => {
+  await using client = new Client();
+  const shapes = [
+    (promise: Promise<unknown>) => new Set([promise]),
+    (promise: Promise<unknown>) => new Map([['key', promise]]),
+    (promise: Promise<unknown>) => [Promise.resolve([promise])],
+  ];
+  const unpack = async (it: unknown): Promise<unknown> =>
+    typeof it === 'object' ? unpack(await [...(it as Set<unknown>).values()][0]) : it;
+  for (const shape of shapes) {
+    let given: unknown;
+    const result = await client.withLock('shapes', (lock) => (given = shape(sleep(20).then(() => lock.valid()))));
+    assert.equal(result, given);
+    assert.equal(await unpack(result), true);
+    const failed = await client.withLock('shapes', () => shape(sleep(1).then(() => Promise.reject(declined))));
+    assert.equal(failed.constructor, result.constructor);
+    await assert.rejects(unpack(failed), isDeclined);
+  }
+  await assert.rejects(
+    client.withLock('shapes', () => [Promise.resolve(numbers())]),
+    /has returned a generator/,
+  );
+});
+
 test('a query builder in an array runs once, under the lock', async () => {
   await using client = new Client();
   const runs: boolean[] = [];

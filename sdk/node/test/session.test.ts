@@ -141,7 +141,7 @@ test('after a suspend, the signal does not wait for the next ping', async (t) =>
 test('seconds in place of milliseconds are accepted as a minimum time, with one warning', async (t) => {
   const warnings = warningsOf(t);
   await using client = new Client({ ttlMs: HOUR });
-  for (const holdAtLeastMs of [0, 100, 30, 31])
+  for (const holdAtLeastMs of [0, 100, 30, 0.5, 100.5])
     await client.withLock(`unit ${holdAtLeastMs}`, { holdAtLeastMs }, () => {});
   assert.deepEqual(
     warnings.filter((text) => text.includes('Its unit')),
