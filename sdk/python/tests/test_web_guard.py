@@ -237,7 +237,14 @@ def test_asgi_hides_a_departure_between_the_body_and_the_answer(messages, length
 
 
 @pytest.mark.parametrize(
-    ("stage", "want"), [("reads", ["next"]), ("writes", ["written", "next"]), ("streams", ["next"])]
+    ("stage", "want"),
+    [
+        ("reads", ["next"]),
+        ("writes", ["written", "next"]),
+        ("has hinted", ["written", "next"]),
+        ("streams", ["next"]),
+        ("has answered", ["written", "next"]),
+    ],
 )
 def test_a_timeout_around_the_asgi_guard_does_not_end_a_write(stage, want):
     async def main():
@@ -246,8 +253,8 @@ def test_a_timeout_around_the_asgi_guard_does_not_end_a_write(stage, want):
         async def app(scope, receive, send):
             inside.set()
             await receive()
-            if stage == "streams":
-                await send(START)
+            for message in early:
+                await send(message)
             await go.wait()
             order.append("written")
             await send(START)
@@ -262,9 +269,42 @@ def test_a_timeout_around_the_asgi_guard_does_not_end_a_write(stage, want):
         asyncio.get_running_loop().call_later(0.02, go.set)
         async with guard.writing("a", 2):
             order.append("next")
-        assert (order, sent.qsize()) == (want, stage == "streams")
+        assert (order, sent.qsize()) == (want, len(early))
 
+    early = {
+        "has hinted": [{"type": "http.response.early_hint"}],
+        "streams": [START],
+        "has answered": [START, {"type": "http.response.body"}],
+    }.get(stage, [])
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("call", ["receive", "send"])
+def test_a_request_that_the_server_starts_within_another_waits_for_its_turn(call):
+    """uvicorn does that with the next request on a connection."""
+    order, started = [], []
+
+    async def app(scope, receive, send):
+        if scope["path"] == "/older":
+            await (receive() if call == "receive" else send(START))
+            await asyncio.wait(started, timeout=0.1)
+        else:
+            await send(START)
+            await send({"type": "http.response.body"})
+        order.append(scope["path"])
+
+    async def server(*_):
+        started.append(asyncio.create_task(asgi(guarded, "PUT", "/newer", ["2"])))
+        return WHOLE
+
+    async def main():
+        scope = {"type": "http", "method": "PUT", "path": "/older", "headers": [(HEADER.encode(), b"1")]}
+        await guarded(scope, server, server)
+        await started[0]
+
+    guarded = ASGIGuard(app, raftlock.Guard(":memory:"), "a")
+    asyncio.run(main())
+    assert order == ["/older", "/newer"]
 
 
 def test_an_asgi_application_can_have_blocks_of_its_own(tmp_path):

@@ -6,6 +6,8 @@ import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, MutableMapping
 from typing import Any
 
+from raftlock._turns import outside_blocks
+
 Scope = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[MutableMapping[str, Any]]]
 Send = Callable[[MutableMapping[str, Any]], Awaitable[None]]
@@ -14,9 +16,12 @@ _running: set[asyncio.Task[None]] = set()  # the event loop refers to its tasks 
 
 
 class ASGIWrite:
-    """One request. It is protected from the end of its body to the start of its answer.
+    """One request. It is protected from the end of its body, except while it sends its answer.
 
-    Earlier, the application needs the news of a departure to stop reading, and later to end a stream.
+    At other times, the application needs the news of a departure to stop reading, or to end a stream.
+
+    The server is called outside the request's block. uvicorn can start the connection's next request
+    in the context of such a call, and that request must wait for its own turn.
     """
 
     _task: asyncio.Task[None]
@@ -30,6 +35,7 @@ class ASGIWrite:
         self._left = False  # the server has reported the caller's departure
         self._abandoned = False  # run was cancelled, so the answer goes nowhere
         self._answered = asyncio.Event()
+        self._finished = False  # the answer is whole, but a background task or a commit can follow
 
     async def run(self, serve: Coroutine[Any, Any, None]) -> None:
         """Serve the request in a task of its own. If this call is cancelled, a protected request goes on."""
@@ -39,7 +45,8 @@ class ASGIWrite:
         try:
             await asyncio.wait([self._task])
         except asyncio.CancelledError:
-            if self.admitted and not self._answered.is_set() and (self._complete or not self._reading):
+            writing = not self._answered.is_set() and (self._complete or not self._reading)
+            if self.admitted and (writing or self._finished):
                 self._abandoned = True
             else:
                 self._task.cancel()
@@ -51,7 +58,8 @@ class ASGIWrite:
         if not self._left:
             self._reading = True
             try:
-                message = await self._receive()
+                with outside_blocks():
+                    message = await self._receive()
             finally:
                 self._reading = False
             if message["type"] != "http.disconnect":
@@ -66,9 +74,13 @@ class ASGIWrite:
         return {"type": "http.disconnect"}
 
     async def send(self, message: MutableMapping[str, Any]) -> None:
-        self._answered.set()
+        if message["type"] == "http.response.start":  # an early hint can come before it
+            self._answered.set()
+        elif self._answered.is_set():
+            self._finished = not message.get("more_body")
         if not self._abandoned:
-            await self._send(message)
+            with outside_blocks():
+                await self._send(message)
         elif message.get("more_body"):
             self._task.cancel()
             await asyncio.sleep(0)  # a stream may have no other place where it can be cancelled

@@ -43,6 +43,17 @@ _enclosing: contextvars.ContextVar[tuple[weakref.ref[Write], ...]]
 _enclosing = contextvars.ContextVar("raftlock writes", default=())
 
 
+@contextlib.contextmanager
+def outside_blocks() -> Iterator[None]:
+    """Keep the callbacks and tasks that this code starts from sharing the turn of a block around it."""
+    enclosing = _enclosing.get()
+    _enclosing.set(())
+    try:
+        yield
+    finally:
+        _enclosing.set(enclosing)
+
+
 class Turns:
     """The writes of one process to the resources of one file. Without a path, no other process takes part."""
 
