@@ -44,7 +44,7 @@ class _FileLock:
 
     def try_lock(self) -> bool:
         while self._fd is None:
-            fd = os.open(self._path, os.O_RDONLY | os.O_CREAT, 0o666)
+            fd = self._open()
             try:
                 fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 with contextlib.suppress(FileNotFoundError):  # its last holder has just removed it
@@ -56,6 +56,12 @@ class _FileLock:
                 if self._fd is None:
                     os.close(fd)
         return True
+
+    def _open(self) -> int:
+        try:
+            return os.open(self._path, os.O_RDWR | os.O_CREAT, 0o666)  # NFS needs write access for the lock
+        except PermissionError:  # the file is another user's
+            return os.open(self._path, os.O_RDONLY | os.O_CREAT, 0o666)
 
     def unlock(self) -> None:
         if self._fd is not None:
