@@ -25,6 +25,7 @@ var callsAlone = []string{
 	"SELECT count(raftlock_fence(:name::text || i, :token)) FROM generate_series(1, 3) i;",
 	"SELECT raftlock_fence('stored', 1), raftlock_fence(:name, :token);",
 	"VALUES (raftlock_fence(:name, :token));",
+	"SELECT raftlock_fence(:name, :token) AS update, 1 AS insert /* a /* nested */ delete */;",
 }
 
 // harmlessCalls are in a transaction, or write in the fence's statement.
@@ -37,6 +38,7 @@ var harmlessCalls = []string{
 	"WITH f AS (FENCE) INSERT INTO written SELECT 1 FROM f;",
 	"UPDATE written SET n = 2 FROM raftlock_fence(:name, :token) AS f WHERE f::text = '';",
 	"FENCE, write();",
+	"FENCE, pg_notify('reports', 'done');",
 	"SELECT write() FROM raftlock_fence(:name, :token);",
 	"SELECT fence_only(:name, :token);",
 }
@@ -80,7 +82,8 @@ func checkAutocommit(t *testing.T, direct, pooled store) {
 	try(pooled, "extended", harmlessCalls[0], true)
 
 	// In pgbench, an escaped semicolon joins statements into one request.
-	for _, request := range []string{`BEGIN\; FENCE\; COMMIT;`, "BEGIN;\n" + `FENCE\; /* done */ END;`, `FENCE\; SELECT write();`} {
+	for _, request := range []string{`BEGIN\; FENCE\; COMMIT;`, "BEGIN;\n" + `FENCE\; /* done */ END;`, `FENCE\; SELECT write();`,
+		`FENCE\; CREATE SCHEMA migrated;`} {
 		try(direct, "simple", request, true)
 	}
 	try(direct, "simple", `SET application_name = 'commit'\; FENCE;`, false)

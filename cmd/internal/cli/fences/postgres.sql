@@ -163,7 +163,9 @@ BEGIN
     code := regexp_replace(replace(lower(current_setting('raftlock.new_token_query')), '"raftlock_fence"', ' raftlock_fence'),
       replace('--[^~n~r]*|/[*]([^*]|[*]+[^*/])*[*]+/|~me''([^''~~]|~~.|'''')*''|''[^'']*''|"[^"]*"|[$]~w*[$][^$]*[$]~w*[$]', '~', chr(92)), ' ', 'g');
     -- Accept what writes, what ends its own transaction, and a function that calls the fence: it may have had nothing to write.
-    IF code ~ replace('~m(insert|update|delete|merge)~M|;~s*(commit|end|prepare~s+transaction|set~s+constraints)~M', '~', chr(92))
+    -- A word such as "update" can also be an alias. Messages and many changes of the schema leave no lock on a table.
+    IF code ~ replace('~m((insert|merge)~s+into|delete~s+from|update~s.*~sset|pg_notify|pg_logical_emit_message)~M'
+          '|;~s*(commit|end|prepare~s+transaction|set~s+constraints|notify|create|alter|drop|grant|revoke|comment|do)~M', '~', chr(92))
         OR code !~ replace('~mraftlock_fence~M|^~s*execute~M', '~', chr(92)) THEN
       RETURN NULL;
     END IF;
