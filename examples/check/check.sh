@@ -507,4 +507,4 @@ else
 	echo 'Not tested: whether the work checks a condition, such as "in stock", before it has the lock. Leave one item, and run again with --skips.'
 fi
 [[ -n $second && $second != "$work" ]] || echo 'Not tested: another instance or writer. Pass its command with --second.'
-echo 'Not tested: other tables and code paths, stale caches and replicas, two-phase commits, and a holder that loses its lock, which needs a fence.'
+echo 'Not tested: other tables and code paths, stale caches and replicas, TRUNCATE, two-phase commits, and a holder that loses its lock, which needs a fence.'
