@@ -7,30 +7,38 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strconv"
 	"sync"
+	"sync/atomic"
 )
 
 // bufferedBytesMax is about how much of an answer net/http holds back. More goes out without a Flush.
 const bufferedBytesMax = 4 << 10
 
 // serveAdmitted calls next with ctx, which does not end with the caller. It passes the caller's
-// departure on only after the body has broken off, or the answer has become a stream.
+// departure on only after the body has broken off, or while the answer is a stream.
 func serveAdmitted(ctx context.Context, next http.Handler, w http.ResponseWriter, r *http.Request) {
 	// This also gives ctx a Done channel. Without one, httputil.ReverseProxy watches the connection.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	caller := r.Context()
+	a := &answer{ResponseWriter: w, ctx: ctx}
 	endWithCaller := sync.OnceFunc(func() {
-		stop := context.AfterFunc(caller, cancel)
+		stop := context.AfterFunc(caller, func() {
+			if !a.whole.Load() {
+				cancel()
+			}
+		})
 		context.AfterFunc(ctx, func() { stop() })
 	})
+	a.onStream = endWithCaller
 	admitted := r.WithContext(ctx)
 	if r.Body != nil && r.Body != http.NoBody {
 		admitted.Body = &body{r.Body, endWithCaller}
 	}
 	// In the original request, the server looks for uploaded files to delete, and middleware for the route.
 	defer func() { r.MultipartForm, r.Pattern = admitted.MultipartForm, admitted.Pattern }()
-	next.ServeHTTP(&answer{ResponseWriter: w, ctx: ctx, onStream: endWithCaller}, admitted)
+	next.ServeHTTP(a, admitted)
 }
 
 // body reports that a request was only half sent.
@@ -53,11 +61,18 @@ type answer struct {
 	ctx      context.Context // the handler's
 	onStream func()
 	written  int
+	// whole is true once the answer has its Content-Length. The caller can leave with it before the handler has written.
+	whole atomic.Bool
+}
+
+func (a *answer) send() {
+	a.whole.Store(a.Header().Get("Content-Length") == strconv.Itoa(a.written))
+	a.onStream()
 }
 
 func (a *answer) Write(p []byte) (int, error) {
 	if a.written += len(p); a.written > bufferedBytesMax {
-		a.onStream()
+		a.send()
 	}
 	return a.ResponseWriter.Write(p)
 }
@@ -67,7 +82,7 @@ func (a *answer) Flush() { _ = a.FlushError() }
 
 // FlushError is what http.ResponseController calls to flush.
 func (a *answer) FlushError() error {
-	a.onStream()
+	a.send()
 	return http.NewResponseController(a.ResponseWriter).Flush()
 }
 

@@ -30,6 +30,13 @@ func put(ctx context.Context, token uint64, body io.Reader) *http.Request {
 }
 
 func TestWhichHandlersEndWithTheirCaller(t *testing.T) {
+	sendOfLength := func(length, text string) func(http.ResponseWriter, *http.Request) {
+		return func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Length", length)
+			_, _ = io.WriteString(w, text)
+			w.(http.Flusher).Flush()
+		}
+	}
 	for name, c := range map[string]struct {
 		body  io.Reader
 		begin func(http.ResponseWriter, *http.Request)
@@ -43,6 +50,8 @@ func TestWhichHandlersEndWithTheirCaller(t *testing.T) {
 		"flushed":     {nil, func(w http.ResponseWriter, _ *http.Request) { w.(http.Flusher).Flush() }, true},
 		"controller":  {nil, func(w http.ResponseWriter, _ *http.Request) { _ = http.NewResponseController(w).Flush() }, true},
 		"long answer": {nil, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 5000)) }, true},
+		"half sent":   {nil, sendOfLength("4", "ok"), true},
+		"all sent":    {nil, sendOfLength("2", "ok"), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -114,11 +123,15 @@ func TestReverseProxy(t *testing.T) {
 			t.Run(protocol+"/"+kind, func(t *testing.T) {
 				arrived, left, status := make(chan struct{}), make(chan struct{}), make(chan int, 1)
 				store := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					if kind != "half" {
+						_, _ = io.ReadAll(r.Body)
+					}
 					close(arrived)
 					_, _ = io.ReadAll(r.Body)
 					if kind == "stream" {
 						w.(http.Flusher).Flush()
 						<-r.Context().Done()
+						return
 					}
 					<-left
 					w.WriteHeader(http.StatusCreated)
