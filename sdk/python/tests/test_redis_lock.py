@@ -451,6 +451,13 @@ def test_extend(client):
     lock.release()
 
 
+def test_a_lock_of_one_second_cannot_become_shorter_either(client):
+    lock = Lock(client, "redis/second", timeout=1)
+    lock.acquire()
+    with pytest.raises((raftlock.InvalidError, LockNotOwnedError)):  # on a slow host, it has expired
+        lock.extend(0.3, replace_ttl=True)
+
+
 def test_time_can_always_be_added(client, monkeypatch):
     with Lock(client, "redis/added", timeout=60) as lock:
         monkeypatch.setattr(_redis_base, "_left", lambda _: 5)

@@ -479,8 +479,9 @@ class BaseLock(Generic[C]):
         """Let the lock end in `ttl` seconds. As in Redis, a time that is not positive changes nothing."""
         grant = hold.grant
         with self._errors_of_redis(verb, hold):
-            # The cluster never lowers a TTL, and a wait may have raised it to _WAIT_TTL_MIN.
-            allowed = math.inf if may_round_up else max(ttl, _WAIT_TTL_MIN) + 0.001
+            # The cluster never lowers a TTL, and a wait may have raised the lock's timeout to _WAIT_TTL_MIN.
+            raised = _WAIT_TTL_MIN if ttl >= _ttl(self.timeout) else 0.0
+            allowed = math.inf if may_round_up else max(ttl, raised) + 0.001
             if ttl > 0 and isinstance(grant, PlainLock) and grant.ttl <= allowed:
                 ttl = max(ttl, TTL_MIN / SECOND)
                 hold.grant = self._client.renew(grant.name, grant.owner, ttl=ttl, token=grant.token)
