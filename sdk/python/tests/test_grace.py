@@ -9,6 +9,7 @@ import pytest
 from conftest import eventually, outputs, script
 
 import raftlock
+from raftlock._own_hold import _warn
 
 
 @contextlib.contextmanager
@@ -63,6 +64,14 @@ def test_after_resign_only_the_return_frees_the_lock(agent, client, caplog):
         assert other.valid()
         election.resign()
     assert caplog.text.count("did not return within the grace") == 1
+
+
+def test_a_waiter_learns_why_its_process_keeps_the_lock(agent, caplog):
+    own = raftlock.Client(agent.socket, grace=0)
+    with hung_leader(own, "grace/wait") as election:
+        own.close()
+        _warn(election.term._hold, threading.current_thread(), long=True)
+    assert "keeps for work that did not return within the grace" in caplog.text
 
 
 def test_close_cancels_a_block_inside_async_work(agent, client):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Generator
 
-from raftlock._core.records import Hold, State
+from raftlock._core.records import KEPT, Hold, State
 from raftlock._event import Event
 from raftlock._log import log
 from raftlock._session import Session
@@ -67,6 +67,8 @@ def _warn(hold: Hold, caller: object, long: bool) -> None:
         who = f"this {kind} holds itself; {own_hold_causes(caller)}"
     elif not long:
         return
+    elif KEPT in hold.entries:
+        who = "this process keeps for work that did not return within the grace"
     elif _has_ended(owner):
         who = "this process holds itself; the thread or task that took it has ended"
     else:
