@@ -59,6 +59,7 @@ func TestStoppedLeftoversFailTheRun(t *testing.T) {
 		{"TERM", "", termToRunner, 76, "got a signal"},
 		{"TERM with a single child", "--single-child", termToRunner, 76, "got a signal"},
 		{"TERM to the group", "", termToGroup, 76, "got a signal"},
+		{"USR1 to the group", "", func(t *testing.T, _ *fakeagent.Agent, p *program) { send(t, -p.cmd.Process.Pid, syscall.SIGUSR1) }, 76, "got a signal"},
 		{"Ctrl-C", "", func(t *testing.T, _ *fakeagent.Agent, p *program) { send(t, -p.cmd.Process.Pid, syscall.SIGINT) }, 130, "got a signal"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -74,4 +75,17 @@ func TestStoppedLeftoversFailTheRun(t *testing.T) {
 			p.says("the processes that it left running were stopped")
 		})
 	}
+}
+
+func TestUserSignalsSpareLeftovers(t *testing.T) {
+	t.Parallel()
+	_, socket := startAgent(t)
+	p := start(t, socket, "run", "a", "--", "sh", "-c", `(while [ -e /proc/$$ ]; do sleep 0.01; done; echo ready; sleep 0.5 && echo done) &`)
+	p.line()
+	p.signal(syscall.SIGUSR1)
+	p.signal(syscall.SIGUSR2)
+	if got := p.rest(); got != "done\n" {
+		t.Errorf("the leftover wrote %q, want its last line", got)
+	}
+	p.exits(0)
 }

@@ -60,6 +60,8 @@ type heldRun struct {
 	stopTook     time.Duration // how long stop needed to signal the job
 	starvedUntil time.Duration // until when this process counts as short of CPU time
 
+	lateSignals []syscall.Signal // the user signals that the runner got during the wait for leftovers
+
 	cause              error          // why the command was stopped; nil if it was not
 	interruptedBy      syscall.Signal // the last termination signal that the runner got
 	interruptedAt      time.Duration  // when it did
@@ -67,6 +69,7 @@ type heldRun struct {
 	othersDue          bool           // stop signalled only the command; the others get SIGTERM when it exits
 	gone               bool           // the lock is lost, and may have another holder already
 	killed             bool
+	endForwarded       bool // a termination signal was passed on
 	endConfirmed       bool // the runner has reported all signals from before the command's end
 	leftoversNamed     bool // the user was told which leftovers keep the lock
 	leftoversCut       bool // cause has stopped awaited leftovers, and not the command
@@ -172,6 +175,18 @@ func (h *heldRun) obey(o order) {
 		}
 		h.interruptedBy, h.interruptedAt = o.Arrived, clock()
 	}
+	if isUserSignal(o.Arrived) && h.endConfirmed && !slices.Contains(h.lateSignals, o.Arrived) {
+		h.lateSignals = append(h.lateSignals, o.Arrived)
+	}
+	if isUserSignal(o.Forward) && h.job.succeeded() {
+		return // it was meant for the command, and would kill leftovers that do not handle it
+	}
+	if ends(o.Forward) {
+		if !o.SentToGroup && !h.endForwarded && h.job.succeeded() && h.cause == nil {
+			h.cutLeftovers(fmt.Errorf("%w (%v)", errInterrupted, o.Forward)) // the command ended before it got the signal
+		}
+		h.endForwarded = true
+	}
 	if ends(o.Forward) && !o.SentToGroup && !h.cfg.SingleChild {
 		defer h.holdPipes(h.job.inGroup)()
 	}
@@ -222,7 +237,7 @@ func (h *heldRun) checkTimes() (time.Duration, error) {
 
 // awaitsLeftovers reports whether the command has succeeded without being told to stop.
 func (h *heldRun) awaitsLeftovers() bool {
-	return h.job.ended && exitCode(h.job.status) == 0 && h.cause == nil && h.interruptedBy == 0
+	return h.job.succeeded() && h.cause == nil && h.interruptedBy == 0
 }
 
 // cutLeftovers makes the run fail, although its command has succeeded.
@@ -444,6 +459,11 @@ func (h *heldRun) letGo(left []descendant) bool {
 // outcome returns the exit status and the error. A command that failed by itself keeps its own status,
 // whatever becomes of its leftovers.
 func (h *heldRun) outcome(unkillable error) (int, error) {
+	for _, s := range h.lateSignals { // one that went to the whole process group has reached the leftovers
+		if h.job.succeeded() && h.cause == nil && h.job.orphanCodes[exitcode.Signal+int(s)] {
+			h.cutLeftovers(fmt.Errorf("%w (%v)", errInterrupted, s))
+		}
+	}
 	switch {
 	case unkillable != nil:
 		return exitcode.Lost, unkillable

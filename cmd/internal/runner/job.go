@@ -20,6 +20,8 @@ type job struct {
 	pid    int
 	ended  bool // the command's own process was reaped
 	status syscall.WaitStatus
+	// orphanCodes tells with which exit statuses the other reaped processes have ended.
+	orphanCodes [256]bool
 	// terminated has the processes that got the SIGTERM of the current stop. Some programs, such as
 	// Terraform, take a second one as an order to quit without saving.
 	terminated map[identity]bool
@@ -70,9 +72,14 @@ func (j *job) reap() bool {
 	return reap(func(pid int, status syscall.WaitStatus) {
 		if pid == j.pid && !j.ended {
 			j.ended, j.status, j.command = true, status, 0
+		} else {
+			j.orphanCodes[uint8(exitCode(status))] = true
 		}
 	})
 }
+
+// succeeded reports whether the command's own process has exited with 0.
+func (j *job) succeeded() bool { return j.ended && exitCode(j.status) == 0 }
 
 // choose returns the processes that chosen selects. All are found before any is signalled, so that a
 // clean-up that the signal starts does not get it too.

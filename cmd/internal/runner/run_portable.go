@@ -174,6 +174,9 @@ func (r *single) supervise(g *group, lock *raftlock.Lock, signals <-chan os.Sign
 		case <-time.After(pause):
 		case <-g.changes:
 		case s := <-signals:
+			if isUserSignal(s.(syscall.Signal)) && g.runs() && g.ended && exitCode(g.status) == 0 {
+				continue // it was meant for the command, and would kill leftovers that do not handle it
+			}
 			r.interrupted = r.interrupted || s == syscall.SIGINT
 			if ends(s.(syscall.Signal)) {
 				if awaited {
