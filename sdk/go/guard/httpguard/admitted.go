@@ -34,7 +34,11 @@ func serveAdmitted(ctx context.Context, next http.Handler, w http.ResponseWriter
 	a.onStream = endWithCaller
 	admitted := r.WithContext(ctx)
 	if r.Body != nil && r.Body != http.NoBody {
-		admitted.Body = &body{r.Body, endWithCaller}
+		b := &body{ReadCloser: r.Body, onBreak: endWithCaller, length: -1}
+		if r.ProtoMajor >= 2 && r.Header.Get("Content-Encoding") == "" { // middleware may decode the body
+			b.length = r.ContentLength
+		}
+		admitted.Body = b
 	}
 	// In the original request, the server looks for uploaded files to delete, and middleware for the route.
 	defer func() { r.MultipartForm, r.Pattern = admitted.MultipartForm, admitted.Pattern }()
@@ -45,11 +49,17 @@ func serveAdmitted(ctx context.Context, next http.Handler, w http.ResponseWriter
 type body struct {
 	io.ReadCloser
 	onBreak func()
+	// After length bytes the body is whole, even if the stream is reset in place of its end. -1 means unknown.
+	length, read int64
 }
 
 func (b *body) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
+	b.read += int64(n)
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, http.ErrBodyReadAfterClose) {
+		if b.read == b.length {
+			return n, io.EOF
+		}
 		b.onBreak()
 	}
 	return n, err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -176,5 +177,50 @@ func TestReverseProxy(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// The frames are written by hand, because Go's client ends the stream together with the body.
+func TestAnHTTP2ResetAfterTheLastByte(t *testing.T) {
+	frame := func(kind, flags, stream byte, payload string) string {
+		return string([]byte{0, 0, byte(len(payload)), kind, flags, 0, 0, 0, stream}) + payload
+	}
+	const data, headers, reset, settings, endOfHeaders = 0, 1, 3, 4, 4
+	for sent, whole := range map[string]bool{"report": true, "rep": false} {
+		t.Run(sent, func(t *testing.T) {
+			failed := make(chan error, 1)
+			server := httptest.NewUnstartedServer(guarded(func(_ http.ResponseWriter, r *http.Request) {
+				_, err := io.ReadFull(r.Body, make([]byte, len(sent)))
+				failed <- err
+				if _, err = io.ReadAll(r.Body); err != nil {
+					<-r.Context().Done()
+				}
+				failed <- errors.Join(err, r.Context().Err())
+			}))
+			server.Config.Protocols = new(http.Protocols)
+			server.Config.Protocols.SetUnencryptedHTTP2(true)
+			server.Start()
+			defer server.Close()
+			conn, err := net.Dial("tcp", server.Listener.Addr().String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			var fields []byte
+			for _, f := range [][2]string{
+				{":method", "PUT"}, {":scheme", "http"}, {":path", "/"}, {":authority", "store"}, {"content-length", "6"}, {"raftlock-token", "1"},
+			} {
+				fields = fmt.Appendf(fields, "\x00%c%s%c%s", len(f[0]), f[0], len(f[1]), f[1])
+			}
+			_, _ = io.WriteString(conn, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"+frame(settings, 0, 0, "")+
+				frame(headers, endOfHeaders, 1, string(fields))+frame(data, 0, 1, sent))
+			if err := <-failed; err != nil {
+				t.Fatal(err)
+			}
+			_, _ = io.WriteString(conn, frame(reset, 0, 1, "\x00\x00\x00\x08"))
+			if err := <-failed; (err == nil) != whole {
+				t.Errorf("after %d of 6 bytes, the handler's error is %v", len(sent), err)
+			}
+		})
 	}
 }
