@@ -169,3 +169,27 @@ func TestAHandlerOutlastsItsCaller(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// oneMessage is a stream with the token 7.
+type oneMessage struct{ grpc.ServerStream }
+
+func (oneMessage) Context() context.Context {
+	return metadata.NewIncomingContext(context.Background(), metadata.Pairs(grpcguard.Key, "7"))
+}
+
+func (oneMessage) RecvMsg(any) error { return nil }
+
+// A message that a stream has received does not block the next holder. Only Do refuses its write then.
+func TestAStreamNeedsDoToOrderItsWrites(t *testing.T) {
+	g := guard.InMemory()
+	err := grpcguard.Stream(g, resource)(nil, oneMessage{}, &grpc.StreamServerInfo{}, func(_ any, stream grpc.ServerStream) error {
+		write := func(context.Context) error { return nil }
+		if err := errors.Join(stream.RecvMsg(&testpb.SimpleRequest{Payload: payload("a")}), g.Do(t.Context(), "a", 8, write)); err != nil {
+			t.Fatal(err)
+		}
+		return g.Do(stream.Context(), "a", 7, write)
+	})
+	if !errors.Is(err, guard.ErrStale) {
+		t.Errorf("the late write: %v", err)
+	}
+}
