@@ -7,6 +7,7 @@ import asyncio
 import inspect
 import pickle
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
@@ -73,6 +74,16 @@ def test_people_see_the_token(client, timeout, token):
     assert lock.local.token == pickle.loads(pickle.dumps(lock.local.token)) == b"me"
     lock.release()
     assert lock.local.token is None
+
+
+def test_a_lock_that_another_object_has_extended_is_owned(client):
+    lock, other = (Lock(client, "redis/extended-by-other", timeout=1) for _ in range(2))
+    with lock:
+        other.local.token = bytes(lock.local.token)
+        assert other.extend(60)
+        time.sleep(1)
+        assert lock.owned()
+        assert lock.fencing_token == client.get(lock.name).holder.token
 
 
 @pytest.mark.parametrize("copy", [lambda token: token, bytes, bytes.decode])

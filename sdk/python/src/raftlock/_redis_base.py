@@ -420,7 +420,7 @@ class BaseLock(Generic[C]):
         except (NoLeaderError, NoQuorumError, WaitTimeout):
             if hold is None or isinstance(hold.grant, Handle) or _left(hold.grant):
                 raise
-            # The lock's timeout has passed, so the cluster's answer would not matter.
+            # The lock's timeout has passed, and no extension is known.
         for each in own:
             if isinstance(each.grant, Handle):
                 each.grant._release_if_lost()
@@ -432,10 +432,15 @@ class BaseLock(Generic[C]):
         grant = hold.grant
         if isinstance(grant, Handle):
             return hold.valid()
-        if self._client.check_token(grant.name, grant.token):
-            return _left(grant) > 0
-        hold.ended = True
-        return False
+        if not self._client.check_token(grant.name, grant.token):
+            hold.ended = True
+            return False
+        if not _left(grant):  # another object or process may have extended the lock
+            asked, info = boottime() / SECOND, self._client.get(grant.name)
+            if info.holder is not None and info.holder.token == grant.token:
+                deadline = asked + min(info.lease_left or 0.0, info.ttl)
+                hold.grant = grant = PlainLock(grant.name, grant.owner, grant.token, info.ttl, deadline, None)
+        return _left(grant) > 0
 
     def _release(self, token: bytes) -> None:
         hold = self._hold_with("release", token)
