@@ -324,3 +324,38 @@ def test_an_asgi_application_can_have_blocks_of_its_own(tmp_path):
     with raftlock.Guard(tmp_path / "tokens") as guard:
         asyncio.run(main())
         assert (guard.highest("a"), guard._state.turns.writing) == (2, {})
+
+
+@pytest.mark.parametrize("kind", ["task", "thread", "request"])
+def test_a_worker_that_a_request_starts_waits_with_a_higher_token(kind):
+    order, workers = [], []
+
+    def in_thread():
+        with guard.writing("a", 8):
+            order.append(8)
+
+    async def work():
+        if kind == "thread":
+            await asyncio.to_thread(in_thread)
+        elif kind == "request":
+            await asgi(guarded, "PUT", "/8", ["8"])
+        else:
+            async with guard.writing("a", 8):
+                order.append(8)
+
+    async def app(scope, receive, send):
+        if scope["path"] == "/7":
+            workers.append(asyncio.create_task(work()))
+            await asyncio.wait(workers, timeout=0.1)
+        order.append(int(scope["path"][1:]))
+        await send(START)
+        await send({"type": "http.response.body"})
+
+    async def main():
+        await asgi(guarded, "PUT", "/7", ["7"])
+        await workers[0]
+
+    guard = raftlock.Guard(":memory:")
+    guarded = ASGIGuard(app, guard, "a")
+    asyncio.run(main())
+    assert order == [7, 8]

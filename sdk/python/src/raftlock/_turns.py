@@ -113,7 +113,10 @@ class Turns:
 
     def _nest(self, write: Write, enclosing: list[Write]) -> bool:
         """Return whether a block around the write has its turn. Raise if it would wait for itself."""
+        is_own = any(outer.is_request and outer.caller is write.caller for outer in enclosing)
         while (other := self.writing.get(write.key)) in enclosing and other and other.is_request:
+            if write.token > other.token and not is_own:
+                return False  # the next holder's write, in a worker that has inherited the request's context
             other.users += 1
             if write.request is not None:
                 write.request.users -= 1  # other keeps that turn

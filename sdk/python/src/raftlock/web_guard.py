@@ -106,7 +106,8 @@ class ASGIGuard:
 
         app.add_middleware(ASGIGuard, guard=raftlock.Guard(path), resource="nightly-report")
 
-    It needs asyncio.
+    It needs asyncio. The application can use guard.writing itself. In a task or thread that a request
+    has started, a block with a higher token than the request's waits for the end of that request.
     """
 
     def __init__(
