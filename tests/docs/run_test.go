@@ -283,6 +283,7 @@ func (r *reader) json(t *testing.T, b block) {
 const fragment = `package part
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -294,6 +295,7 @@ import (
 )
 
 var (
+	_ = cmp.Or[error]
 	_ = errors.Is
 	_ = fmt.Println
 	_ = httpguard.Handler

@@ -26,8 +26,8 @@ from raftlock.tooz_driver import Driver
 
 ttl = int(sys.argv[1]) / 1000
 HOUR = 3600
-# Where leases must last, so must that of a scheduled job.
-JOB_AT_MOST = HOUR if ttl >= HOUR else None
+# Where leases must last, so must that of a scheduled job. Otherwise it gets the shortest TTL, 10 s.
+JOB_AT_MOST = HOUR if ttl >= HOUR else 8
 returning = threading.Event()
 OPTIONS: dict[str, dict[str, Any]] = {"shared": {"shared": True}, "permit": {"permits": 2}}
 
