@@ -589,6 +589,7 @@ components:
       required: [reason, message, applied]
       properties:
         reason: {type: string, description: "For programs: a reason from [the list of errors](errors.md), such as `HELD`."}
+        cause: {type: string, description: "For programs: tells apart refusals with the same reason. `DRAINED`, with `QUEUE_FULL`, means that this host's agent is being drained. Ignore a cause that you do not know."}
         message: {type: string, description: "For people: what is wrong, and what to do."}
         applied:
           description: With `no`, the request changed nothing. With `unknown`, it may have taken effect, or still may.

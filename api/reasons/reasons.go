@@ -66,3 +66,11 @@ var Table = map[api.Reason]Refusal{
 
 // Name returns the name that callers see, such as "STALE_TOKEN".
 func Name(r api.Reason) string { return strings.TrimPrefix(r.String(), "REASON_") }
+
+// CauseName returns the name that callers see, such as "DRAINED". It is empty if there is no cause.
+func CauseName(c api.Cause) string {
+	if c == api.Cause_CAUSE_UNSPECIFIED {
+		return ""
+	}
+	return strings.TrimPrefix(c.String(), "CAUSE_")
+}

@@ -30,6 +30,7 @@ type errorBody struct {
 
 type problem struct {
 	Reason  string  `json:"reason"`
+	Cause   string  `json:"cause,omitempty"`
 	Message string  `json:"message"`
 	Applied string  `json:"applied"`
 	Holder  *holder `json:"holder,omitempty"`
@@ -99,7 +100,7 @@ func explain(err error) (code int, p problem, later time.Duration) {
 		case *errdetails.ErrorInfo:
 			if d.Domain == domain {
 				why = api.Reason(api.Reason_value["REASON_"+d.Reason])
-				p.Reason, p.Applied, p.Holder = d.Reason, d.Metadata["applied"], holderOf(d.Metadata)
+				p.Reason, p.Cause, p.Applied, p.Holder = d.Reason, d.Metadata["cause"], d.Metadata["applied"], holderOf(d.Metadata)
 			}
 		case *errdetails.RetryInfo:
 			later = d.RetryDelay.AsDuration()

@@ -161,7 +161,7 @@ func hungUp(err error) error {
 // refuse ends the connection because of an invalid line.
 func (c *conn) refuse(err error) {
 	c.cfg.Host.Refused(c.cfg.Peer, false, api.Reason_REASON_INVALID, err.Error())
-	c.end(api.Reason_REASON_INVALID, err.Error())
+	c.end(api.Reason_REASON_INVALID, explanation{Message: err.Error()})
 }
 
 // say queues a message for the client.

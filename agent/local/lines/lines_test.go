@@ -161,6 +161,21 @@ func TestByeIsOnlyForWhatIsFinal(t *testing.T) {
 	}
 }
 
+func TestADrainIsNamedAsTheCause(t *testing.T) {
+	const why, cause = api.Reason_REASON_QUEUE_FULL, api.Cause_CAUSE_DRAINED
+	onRig(t, func(r *rig) {
+		r.says(open)
+		r.responds(&api.SessionResponse{Response: &api.SessionResponse_Attached{Attached: &api.Attached{Reason: why, Cause: cause}}})
+		r.hears(`{"op":"reach","reason":"QUEUE_FULL","cause":"DRAINED"}`, "EOF")
+	})
+	onRig(t, func(r *rig) {
+		r.opened()
+		r.says(`{"op":"lock","id":2,"name":"a"}`)
+		r.responds(&api.SessionResponse{Response: &api.SessionResponse_Answer{Answer: &api.Answer{Seq: 2, Reason: why, Cause: cause}}})
+		r.hears(`{"op":"gone","id":2,"reason":"QUEUE_FULL","cause":"DRAINED"}`)
+	})
+}
+
 func TestHangUpComesAfterTheLastLines(t *testing.T) {
 	onRig(t, func(r *rig) {
 		r.says(resume(`{"id":2,"name":"a"}`), `{"op":"unlock","id":2}`)

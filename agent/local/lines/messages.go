@@ -117,7 +117,13 @@ type reply struct {
 	By       string  `json:"by,omitempty"`
 	Why      string  `json:"why,omitempty"`
 	Reason   string  `json:"reason,omitempty"`
-	Message  string  `json:"message,omitempty"`
+	explanation
+}
+
+// explanation says more about a reason.
+type explanation struct {
+	Cause   string `json:"cause,omitempty"`
+	Message string `json:"message,omitempty"`
 }
 
 func decodeHead(line []byte) (h head, err error) {

@@ -118,7 +118,7 @@ func (c *conn) takeHello(line []byte) error {
 	for _, x := range m.Locks {
 		c.add(x.ID, &lock{token: x.Token, timed: true})
 		if complaint := command.ValidName(x.Name); complaint != "" { // requested while disconnected, so never validated
-			c.gone(x.ID, api.Reason_REASON_INVALID, complaint)
+			c.gone(x.ID, api.Reason_REASON_INVALID, explanation{Message: complaint})
 		}
 	}
 	key, id := []byte(m.Key), SessionID(m.Key)
@@ -165,7 +165,7 @@ func (c *conn) takeLock(id uint64, line []byte) error {
 	}
 	if err != nil {
 		c.cfg.Host.Refused(c.cfg.Peer, true, why, err.Error())
-		c.gone(id, why, err.Error())
+		c.gone(id, why, explanation{Message: err.Error()})
 		return nil
 	}
 	c.locks[id].queued, c.locks[id].timed = r, acquireOf(r).Terms.GetLeastNanos() > 0
@@ -189,7 +189,7 @@ func (c *conn) takeUnlock(line []byte) error {
 		c.acquires = slices.DeleteFunc(c.acquires, func(r *api.SessionRequest) bool { return r == l.queued })
 		c.CountMemory(-sizeOf(l.queued))
 		l.unlocked = true
-		c.gone(m.ID, api.Reason_REASON_CANCELLED, "")
+		c.gone(m.ID, api.Reason_REASON_CANCELLED, explanation{})
 	case m.Token == 0: // the client never used the lock: cancel, to skip the minimum hold time
 		l.unlocked = true
 		c.cancel(m.ID)

@@ -28,12 +28,12 @@ func (c *conn) Send(r *api.SessionResponse) error {
 		c.sayValid()
 	case *api.SessionResponse_Answer:
 		refused := &api.Standing{Seq: x.Answer.Seq, State: api.Standing_STATE_GONE, Reason: x.Answer.Reason}
-		c.update(cmp.Or(x.Answer.Standing, refused), x.Answer.Detail)
+		c.update(cmp.Or(x.Answer.Standing, refused), explanation{reasons.CauseName(x.Answer.Cause), x.Answer.Detail})
 	case *api.SessionResponse_Update:
-		c.update(x.Update.Standing, "")
+		c.update(x.Update.Standing, explanation{})
 	case *api.SessionResponse_Reconciled:
 		for _, st := range x.Reconciled.Standings {
-			c.update(st, "")
+			c.update(st, explanation{})
 		}
 		c.listAnswered = c.listAnswered || !x.Reconciled.More
 	case *api.SessionResponse_Converted:
@@ -41,7 +41,7 @@ func (c *conn) Send(r *api.SessionResponse) error {
 	case *api.SessionResponse_Reach:
 		c.say(reply{Op: "reach", Reason: reasons.Name(x.Reach.Reason)})
 	case *api.SessionResponse_Ended:
-		c.end(x.Ended.Reason, "")
+		c.end(x.Ended.Reason, explanation{})
 	}
 	c.welcome()
 	c.forHost.Signal()
@@ -50,7 +50,7 @@ func (c *conn) Send(r *api.SessionResponse) error {
 
 func (c *conn) attached(a *api.Attached) {
 	if a.Reason != api.Reason_REASON_OK {
-		c.end(a.Reason, a.Detail)
+		c.end(a.Reason, explanation{reasons.CauseName(a.Cause), a.Detail})
 		return
 	}
 	// Cap the deadline: after an agent restart, the Host may only be echoing the client's own value
@@ -114,7 +114,7 @@ func (c *conn) sayHeld(id uint64, l *lock) {
 }
 
 // update handles an acquire's new status from the Host.
-func (c *conn) update(st *api.Standing, detail string) {
+func (c *conn) update(st *api.Standing, detail explanation) {
 	l := c.locks[st.Seq]
 	if l == nil || l.queued != nil { // if still queued, st is about an earlier connection's use of this id
 		return
@@ -128,7 +128,7 @@ func (c *conn) update(st *api.Standing, detail string) {
 		c.gone(st.Seq, st.Reason, detail)
 	case st.State == api.Standing_STATE_WAITING:
 		if l.hold == nil && !l.unlocked { // a stale reconcile answer can arrive after the grant
-			c.say(reply{Op: "waiting", ID: st.Seq, Position: st.Position, Holder: detail})
+			c.say(reply{Op: "waiting", ID: st.Seq, Position: st.Position, Holder: detail.Message})
 		}
 	case !st.Revoked:
 		l.hold = st
@@ -152,7 +152,7 @@ func (c *conn) changed(a *api.Converted) {
 }
 
 func (c *conn) sayChanged(id uint64, why api.Reason, detail string) {
-	c.say(reply{Op: "changed", ID: id, Reason: reasons.Name(why), Message: detail})
+	c.say(reply{Op: "changed", ID: id, Reason: reasons.Name(why), explanation: explanation{Message: detail}})
 }
 
 // again lists the reasons that are sent as AGAIN (retry the request) if the client never saw a
@@ -160,7 +160,7 @@ func (c *conn) sayChanged(id uint64, why api.Reason, detail string) {
 var again = []api.Reason{api.Reason_REASON_LOST, api.Reason_REASON_REVOKED, api.Reason_REASON_CANCELLED, api.Reason_REASON_USED_UP}
 
 // gone removes a hold or wait, and sends the client a "gone" message.
-func (c *conn) gone(id uint64, why api.Reason, detail string) {
+func (c *conn) gone(id uint64, why api.Reason, detail explanation) {
 	l := c.locks[id]
 	delete(c.locks, id)
 	c.CountMemory(-entryBytes)
@@ -168,7 +168,7 @@ func (c *conn) gone(id uint64, why api.Reason, detail string) {
 		c.say(reply{Op: "gone", ID: id, Reason: "AGAIN"})
 		return
 	}
-	c.say(reply{Op: "gone", ID: id, Reason: reasons.Name(why), Message: detail})
+	c.say(reply{Op: "gone", ID: id, Reason: reasons.Name(why), explanation: detail})
 }
 
 // passing lists the temporary reasons, after which another hello may succeed.
@@ -176,8 +176,8 @@ var passing = []api.Reason{api.Reason_REASON_QUEUE_FULL, api.Reason_REASON_RATE_
 
 // end closes the connection. It sends "bye" only for a permanent error, because "bye" makes the
 // client drop all its locks.
-func (c *conn) end(why api.Reason, detail string) {
-	m := reply{Op: "bye", Reason: reasons.Name(why), Message: detail}
+func (c *conn) end(why api.Reason, detail explanation) {
+	m := reply{Op: "bye", Reason: reasons.Name(why), explanation: detail}
 	if slices.Contains(passing, why) {
 		m.Op = "reach"
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/raftlock/raftlock/agent/local/session"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
@@ -141,8 +140,9 @@ func TestDrainOfPlainHolds(t *testing.T) {
 		if err := acquire("me"); err != nil {
 			t.Errorf("the holder: %v", err)
 		}
-		if err := acquire("another"); status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "being drained") {
-			t.Errorf("somebody else: %v", err)
+		if st, info := infoOf(t, acquire("another")); st.Code() != codes.ResourceExhausted || info.Metadata["cause"] != "DRAINED" ||
+			!strings.Contains(st.Message(), "being drained") {
+			t.Errorf("somebody else: %v, %v", st, info)
 		}
 		a.proposed, a.answer = nil, &command.Result{Code: command.Code_CODE_OK}
 		if _, err := d.Drain(t.Context(), &api.DrainRequest{Revoke: true}); err != nil || len(a.proposed) != 1 || a.proposed[0].GetRevoke().GetToken() != 5 {

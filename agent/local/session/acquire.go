@@ -36,15 +36,15 @@ func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace, draine
 	}
 	if s.entries[q.Seq] == nil { // a retry is exempt from the drain and the rate limit
 		if no := s.host.whyNot(q.Lock); no != nil {
-			s.refuseAcquire(q, t, no.why, no.detail)
+			s.refuseAcquire(q, t, no)
 			return
 		}
 		if drained {
-			s.refuseAcquire(q, t, DrainReason, drainText)
+			s.refuseAcquire(q, t, drainRefusal)
 			return
 		}
 		if later, ok := s.host.admits(s.opener.peer.Identity(), s.stream); !ok {
-			s.refuseAcquire(q, t, api.Reason_REASON_RATE_LIMITED, translate.TooMany("requests of this user", s.host.cfg.Limits, later))
+			s.refuseAcquire(q, t, &refusal{why: api.Reason_REASON_RATE_LIMITED, detail: translate.TooMany("requests of this user", s.host.cfg.Limits, later)})
 			return
 		}
 	}
@@ -54,7 +54,7 @@ func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace, draine
 		c.SetTake(a, TermsOf(terms))
 	}
 	if complaint := command.Valid(c); complaint != "" { // checked here, because the link cannot carry invalid UTF-8
-		s.refuseAcquire(q, t, api.Reason_REASON_INVALID, complaint)
+		s.refuseAcquire(q, t, &refusal{why: api.Reason_REASON_INVALID, detail: complaint})
 		return
 	}
 	ask := policy.Ask{Lock: q.Lock, MayWait: !q.Try, Minimum: time.Duration(terms.GetLeastNanos())}
@@ -64,18 +64,18 @@ func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace, draine
 		return
 	}
 	if why != api.Reason_REASON_OK {
-		s.refuseAcquire(q, t, why, detail)
+		s.refuseAcquire(q, t, &refusal{why: why, detail: detail})
 		return
 	}
 	s.addRequest(e, t)
 }
 
 // refuseAcquire refuses an acquire without sending it to the cluster.
-func (s *session) refuseAcquire(q *api.Acquire, t *api.Trace, why api.Reason, detail string) {
+func (s *session) refuseAcquire(q *api.Acquire, t *api.Trace, no *refusal) {
 	s.noteSequence(q.Seq)
-	s.sendAnswer(&api.Answer{Seq: q.Seq, Reason: why, Detail: detail})
+	s.sendAnswer(&api.Answer{Seq: q.Seq, Reason: no.why, Cause: no.cause, Detail: no.detail})
 	s.host.cfg.Metrics.Acquired(measure.Refused)
-	s.host.recordRefusal(contextOf(t), s.opener.peer, q.Lock, why, detail)
+	s.host.recordRefusal(contextOf(t), s.opener.peer, q.Lock, no.why, no.detail)
 }
 
 // updateAcquire applies the status that the cluster reports for an acquire: waiting, held or gone.

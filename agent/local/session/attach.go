@@ -41,10 +41,10 @@ func (h *Host) open(
 ) (*streamOwner, error) {
 	if len(q.Session) == len(ID{}) && h.sessions[ID(q.Session)] == nil {
 		if h.refused != nil {
-			return nil, str.refuse(q.Seq, h.refused.why, h.refused.detail)
+			return nil, str.refuseWith(q.Seq, h.refused)
 		}
 		if drained {
-			return nil, str.refuse(q.Seq, DrainReason, drainText)
+			return nil, str.refuseWith(q.Seq, drainRefusal)
 		}
 		if later, ok := h.admits(peer.Identity(), str); !ok {
 			return nil, str.refuse(q.Seq, api.Reason_REASON_RATE_LIMITED, translate.TooMany("requests of this user", h.cfg.Limits, later))

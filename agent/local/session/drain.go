@@ -21,7 +21,7 @@ const (
 	DrainAdvice = "try again later, or on another host"
 )
 
-var drainText = ErrDrained.Error() + "; " + DrainAdvice
+var drainRefusal = &refusal{why: DrainReason, cause: api.Cause_CAUSE_DRAINED, detail: ErrDrained.Error() + "; " + DrainAdvice}
 
 // CancelDrain ends a drain: this agent accepts new sessions and acquires again.
 func (h *Host) CancelDrain() {

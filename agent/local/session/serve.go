@@ -103,13 +103,18 @@ func (s *stream) supersede() {
 // refuse tells the client that its open, resume or join is refused, and returns the
 // refusal as an error.
 func (s *stream) refuse(seq uint64, why api.Reason, detail string) error {
-	s.send(&api.SessionResponse{Response: &api.SessionResponse_Attached{Attached: &api.Attached{Seq: seq, Reason: why, Detail: detail}}})
-	return &refusal{why, detail}
+	return s.refuseWith(seq, &refusal{why: why, detail: detail})
 }
 
-// refusal is the error of an open, resume or join that was refused.
+func (s *stream) refuseWith(seq uint64, no *refusal) error {
+	s.send(&api.SessionResponse{Response: &api.SessionResponse_Attached{Attached: &api.Attached{Seq: seq, Reason: no.why, Cause: no.cause, Detail: no.detail}}})
+	return no
+}
+
+// refusal is the error of a request that this agent refuses without asking the cluster.
 type refusal struct {
 	why    api.Reason
+	cause  api.Cause
 	detail string
 }
 

@@ -116,8 +116,8 @@ func (s *side) admitted(a *app, request func()) bool {
 	a.heard()
 	request()
 	for _, r := range a.heard() {
-		if r.GetAnswer().GetReason() == DrainReason && r.GetAnswer().GetDetail() == drainText ||
-			r.GetAttached().GetReason() == DrainReason && r.GetAttached().GetDetail() == drainText {
+		if r.GetAnswer().GetReason() == DrainReason && r.GetAnswer().GetCause() == api.Cause_CAUSE_DRAINED ||
+			r.GetAttached().GetReason() == DrainReason && r.GetAttached().GetCause() == api.Cause_CAUSE_DRAINED {
 			return false
 		}
 	}

@@ -44,7 +44,7 @@ func (h *Host) SetRefusal(why api.Reason, detail string) {
 	if why == api.Reason_REASON_NO_LEADER || why == api.Reason_REASON_NO_QUORUM {
 		return
 	}
-	h.refused = &refusal{why, detail}
+	h.refused = &refusal{why: why, detail: detail}
 	now := h.readClock()
 	for _, s := range h.sessions {
 		if s.attachment.opening() {
@@ -67,7 +67,7 @@ func (h *Host) Refusal() (why api.Reason, detail string) {
 func (h *Host) whyNot(lock string) *refusal {
 	if h.cfg.CheckName != nil {
 		if complaint := h.cfg.CheckName(lock); complaint != "" {
-			return &refusal{api.Reason_REASON_INVALID, complaint}
+			return &refusal{why: api.Reason_REASON_INVALID, detail: complaint}
 		}
 	}
 	return h.refused

@@ -132,7 +132,56 @@ func (HoldEnd) EnumDescriptor() ([]byte, []int) {
 	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{1}
 }
 
-// Reason is the machine-readable cause, the same in every interface.
+// Cause tells apart refusals that have the same reason. Most have none. Ignore a cause that you do
+// not know. Outside a session, its name without the prefix is "cause" in the ErrorInfo's metadata.
+type Cause int32
+
+const (
+	Cause_CAUSE_UNSPECIFIED Cause = 0
+	// With QUEUE_FULL: this host's agent is being drained, and accepts no new locks.
+	Cause_CAUSE_DRAINED Cause = 1
+)
+
+// Enum value maps for Cause.
+var (
+	Cause_name = map[int32]string{
+		0: "CAUSE_UNSPECIFIED",
+		1: "CAUSE_DRAINED",
+	}
+	Cause_value = map[string]int32{
+		"CAUSE_UNSPECIFIED": 0,
+		"CAUSE_DRAINED":     1,
+	}
+)
+
+func (x Cause) Enum() *Cause {
+	p := new(Cause)
+	*p = x
+	return p
+}
+
+func (x Cause) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Cause) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_raftlock_v1_session_proto_enumTypes[2].Descriptor()
+}
+
+func (Cause) Type() protoreflect.EnumType {
+	return &file_api_raftlock_v1_session_proto_enumTypes[2]
+}
+
+func (x Cause) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Cause.Descriptor instead.
+func (Cause) EnumDescriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{2}
+}
+
+// Reason says why a request was refused or a hold has ended. It is the same in every interface.
 type Reason int32
 
 const (
@@ -235,11 +284,11 @@ func (x Reason) String() string {
 }
 
 func (Reason) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_raftlock_v1_session_proto_enumTypes[2].Descriptor()
+	return file_api_raftlock_v1_session_proto_enumTypes[3].Descriptor()
 }
 
 func (Reason) Type() protoreflect.EnumType {
-	return &file_api_raftlock_v1_session_proto_enumTypes[2]
+	return &file_api_raftlock_v1_session_proto_enumTypes[3]
 }
 
 func (x Reason) Number() protoreflect.EnumNumber {
@@ -248,7 +297,7 @@ func (x Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Reason.Descriptor instead.
 func (Reason) EnumDescriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{2}
+	return file_api_raftlock_v1_session_proto_rawDescGZIP(), []int{3}
 }
 
 type Standing_State int32
@@ -288,11 +337,11 @@ func (x Standing_State) String() string {
 }
 
 func (Standing_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_raftlock_v1_session_proto_enumTypes[3].Descriptor()
+	return file_api_raftlock_v1_session_proto_enumTypes[4].Descriptor()
 }
 
 func (Standing_State) Type() protoreflect.EnumType {
-	return &file_api_raftlock_v1_session_proto_enumTypes[3]
+	return &file_api_raftlock_v1_session_proto_enumTypes[4]
 }
 
 func (x Standing_State) Number() protoreflect.EnumNumber {
@@ -2090,7 +2139,8 @@ type Attached struct {
 	// the stream ends the session, which nobody can resume.
 	StreamBound bool `protobuf:"varint,7,opt,name=stream_bound,json=streamBound,proto3" json:"stream_bound,omitempty"`
 	// Always true: the agent reads lists of several messages. See Reconcile.more.
-	LongLists     bool `protobuf:"varint,8,opt,name=long_lists,json=longLists,proto3" json:"long_lists,omitempty"`
+	LongLists     bool  `protobuf:"varint,8,opt,name=long_lists,json=longLists,proto3" json:"long_lists,omitempty"`
+	Cause         Cause `protobuf:"varint,9,opt,name=cause,proto3,enum=raftlock.v1.Cause" json:"cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2181,6 +2231,13 @@ func (x *Attached) GetLongLists() bool {
 	return false
 }
 
+func (x *Attached) GetCause() Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return Cause_CAUSE_UNSPECIFIED
+}
+
 // Answer is the answer to the request with this sequence number.
 type Answer struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -2193,6 +2250,7 @@ type Answer struct {
 	// Set for acquires.
 	Standing      *Standing `protobuf:"bytes,5,opt,name=standing,proto3" json:"standing,omitempty"`
 	TtlNanos      uint64    `protobuf:"varint,6,opt,name=ttl_nanos,json=ttlNanos,proto3" json:"ttl_nanos,omitempty"`
+	Cause         Cause     `protobuf:"varint,7,opt,name=cause,proto3,enum=raftlock.v1.Cause" json:"cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2267,6 +2325,13 @@ func (x *Answer) GetTtlNanos() uint64 {
 		return x.TtlNanos
 	}
 	return 0
+}
+
+func (x *Answer) GetCause() Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return Cause_CAUSE_UNSPECIFIED
 }
 
 // Update reports a change in the status of an acquire.
@@ -2774,7 +2839,7 @@ const file_api_raftlock_v1_session_proto_rawDesc = "" +
 	"\bstanding\x18\x05 \x01(\v2\x15.raftlock.v1.StandingR\bstanding\x12\x16\n" +
 	"\x06number\x18\x06 \x01(\x04R\x06number\"4\n" +
 	"\x05Reach\x12+\n" +
-	"\x06reason\x18\x01 \x01(\x0e2\x13.raftlock.v1.ReasonR\x06reason\"\x88\x02\n" +
+	"\x06reason\x18\x01 \x01(\x0e2\x13.raftlock.v1.ReasonR\x06reason\"\xb2\x02\n" +
 	"\bAttached\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12+\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x13.raftlock.v1.ReasonR\x06reason\x12\x16\n" +
@@ -2785,14 +2850,16 @@ const file_api_raftlock_v1_session_proto_rawDesc = "" +
 	"clockNanos\x12!\n" +
 	"\fstream_bound\x18\a \x01(\bR\vstreamBound\x12\x1d\n" +
 	"\n" +
-	"long_lists\x18\b \x01(\bR\tlongLists\"\xc9\x01\n" +
+	"long_lists\x18\b \x01(\bR\tlongLists\x12(\n" +
+	"\x05cause\x18\t \x01(\x0e2\x12.raftlock.v1.CauseR\x05cause\"\xf3\x01\n" +
 	"\x06Answer\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12+\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x13.raftlock.v1.ReasonR\x06reason\x12\x16\n" +
 	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\x18\n" +
 	"\aunknown\x18\x04 \x01(\bR\aunknown\x121\n" +
 	"\bstanding\x18\x05 \x01(\v2\x15.raftlock.v1.StandingR\bstanding\x12\x1b\n" +
-	"\tttl_nanos\x18\x06 \x01(\x04R\bttlNanos\";\n" +
+	"\tttl_nanos\x18\x06 \x01(\x04R\bttlNanos\x12(\n" +
+	"\x05cause\x18\a \x01(\x0e2\x12.raftlock.v1.CauseR\x05cause\";\n" +
 	"\x06Update\x121\n" +
 	"\bstanding\x18\x01 \x01(\v2\x15.raftlock.v1.StandingR\bstanding\"\xcd\x03\n" +
 	"\bStanding\x12\x10\n" +
@@ -2837,7 +2904,10 @@ const file_api_raftlock_v1_session_proto_rawDesc = "" +
 	"\x14HOLD_END_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11HOLD_END_RELEASED\x10\x01\x12\x18\n" +
 	"\x14HOLD_END_NOT_RENEWED\x10\x02\x12\x19\n" +
-	"\x15HOLD_END_MAXIMUM_TIME\x10\x03*\x9a\x04\n" +
+	"\x15HOLD_END_MAXIMUM_TIME\x10\x03*1\n" +
+	"\x05Cause\x12\x15\n" +
+	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rCAUSE_DRAINED\x10\x01*\x9a\x04\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tREASON_OK\x10\x01\x12\x0f\n" +
@@ -2878,95 +2948,98 @@ func file_api_raftlock_v1_session_proto_rawDescGZIP() []byte {
 	return file_api_raftlock_v1_session_proto_rawDescData
 }
 
-var file_api_raftlock_v1_session_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_api_raftlock_v1_session_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
 var file_api_raftlock_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_api_raftlock_v1_session_proto_goTypes = []any{
 	(Mode)(0),               // 0: raftlock.v1.Mode
 	(HoldEnd)(0),            // 1: raftlock.v1.HoldEnd
-	(Reason)(0),             // 2: raftlock.v1.Reason
-	(Standing_State)(0),     // 3: raftlock.v1.Standing.State
-	(*Describe)(nil),        // 4: raftlock.v1.Describe
-	(*SetMinimum)(nil),      // 5: raftlock.v1.SetMinimum
-	(*SessionRequest)(nil),  // 6: raftlock.v1.SessionRequest
-	(*Terms)(nil),           // 7: raftlock.v1.Terms
-	(*Take)(nil),            // 8: raftlock.v1.Take
-	(*Convert)(nil),         // 9: raftlock.v1.Convert
-	(*Trace)(nil),           // 10: raftlock.v1.Trace
-	(*Open)(nil),            // 11: raftlock.v1.Open
-	(*Resume)(nil),          // 12: raftlock.v1.Resume
-	(*Join)(nil),            // 13: raftlock.v1.Join
-	(*Beat)(nil),            // 14: raftlock.v1.Beat
-	(*Acquire)(nil),         // 15: raftlock.v1.Acquire
-	(*Cancel)(nil),          // 16: raftlock.v1.Cancel
-	(*Release)(nil),         // 17: raftlock.v1.Release
-	(*SetTTL)(nil),          // 18: raftlock.v1.SetTTL
-	(*Reconcile)(nil),       // 19: raftlock.v1.Reconcile
-	(*Belief)(nil),          // 20: raftlock.v1.Belief
-	(*End)(nil),             // 21: raftlock.v1.End
-	(*SessionResponse)(nil), // 22: raftlock.v1.SessionResponse
-	(*Converted)(nil),       // 23: raftlock.v1.Converted
-	(*Reach)(nil),           // 24: raftlock.v1.Reach
-	(*Attached)(nil),        // 25: raftlock.v1.Attached
-	(*Answer)(nil),          // 26: raftlock.v1.Answer
-	(*Update)(nil),          // 27: raftlock.v1.Update
-	(*Standing)(nil),        // 28: raftlock.v1.Standing
-	(*Lease)(nil),           // 29: raftlock.v1.Lease
-	(*Reconciled)(nil),      // 30: raftlock.v1.Reconciled
-	(*Ended)(nil),           // 31: raftlock.v1.Ended
-	nil,                     // 32: raftlock.v1.Describe.MetadataEntry
-	nil,                     // 33: raftlock.v1.Acquire.MetadataEntry
+	(Cause)(0),              // 2: raftlock.v1.Cause
+	(Reason)(0),             // 3: raftlock.v1.Reason
+	(Standing_State)(0),     // 4: raftlock.v1.Standing.State
+	(*Describe)(nil),        // 5: raftlock.v1.Describe
+	(*SetMinimum)(nil),      // 6: raftlock.v1.SetMinimum
+	(*SessionRequest)(nil),  // 7: raftlock.v1.SessionRequest
+	(*Terms)(nil),           // 8: raftlock.v1.Terms
+	(*Take)(nil),            // 9: raftlock.v1.Take
+	(*Convert)(nil),         // 10: raftlock.v1.Convert
+	(*Trace)(nil),           // 11: raftlock.v1.Trace
+	(*Open)(nil),            // 12: raftlock.v1.Open
+	(*Resume)(nil),          // 13: raftlock.v1.Resume
+	(*Join)(nil),            // 14: raftlock.v1.Join
+	(*Beat)(nil),            // 15: raftlock.v1.Beat
+	(*Acquire)(nil),         // 16: raftlock.v1.Acquire
+	(*Cancel)(nil),          // 17: raftlock.v1.Cancel
+	(*Release)(nil),         // 18: raftlock.v1.Release
+	(*SetTTL)(nil),          // 19: raftlock.v1.SetTTL
+	(*Reconcile)(nil),       // 20: raftlock.v1.Reconcile
+	(*Belief)(nil),          // 21: raftlock.v1.Belief
+	(*End)(nil),             // 22: raftlock.v1.End
+	(*SessionResponse)(nil), // 23: raftlock.v1.SessionResponse
+	(*Converted)(nil),       // 24: raftlock.v1.Converted
+	(*Reach)(nil),           // 25: raftlock.v1.Reach
+	(*Attached)(nil),        // 26: raftlock.v1.Attached
+	(*Answer)(nil),          // 27: raftlock.v1.Answer
+	(*Update)(nil),          // 28: raftlock.v1.Update
+	(*Standing)(nil),        // 29: raftlock.v1.Standing
+	(*Lease)(nil),           // 30: raftlock.v1.Lease
+	(*Reconciled)(nil),      // 31: raftlock.v1.Reconciled
+	(*Ended)(nil),           // 32: raftlock.v1.Ended
+	nil,                     // 33: raftlock.v1.Describe.MetadataEntry
+	nil,                     // 34: raftlock.v1.Acquire.MetadataEntry
 }
 var file_api_raftlock_v1_session_proto_depIdxs = []int32{
-	32, // 0: raftlock.v1.Describe.metadata:type_name -> raftlock.v1.Describe.MetadataEntry
-	11, // 1: raftlock.v1.SessionRequest.open:type_name -> raftlock.v1.Open
-	12, // 2: raftlock.v1.SessionRequest.resume:type_name -> raftlock.v1.Resume
-	14, // 3: raftlock.v1.SessionRequest.beat:type_name -> raftlock.v1.Beat
-	15, // 4: raftlock.v1.SessionRequest.acquire:type_name -> raftlock.v1.Acquire
-	16, // 5: raftlock.v1.SessionRequest.cancel:type_name -> raftlock.v1.Cancel
-	17, // 6: raftlock.v1.SessionRequest.release:type_name -> raftlock.v1.Release
-	18, // 7: raftlock.v1.SessionRequest.set_ttl:type_name -> raftlock.v1.SetTTL
-	19, // 8: raftlock.v1.SessionRequest.reconcile:type_name -> raftlock.v1.Reconcile
-	21, // 9: raftlock.v1.SessionRequest.end:type_name -> raftlock.v1.End
-	13, // 10: raftlock.v1.SessionRequest.join:type_name -> raftlock.v1.Join
-	8,  // 11: raftlock.v1.SessionRequest.take:type_name -> raftlock.v1.Take
-	9,  // 12: raftlock.v1.SessionRequest.convert:type_name -> raftlock.v1.Convert
-	4,  // 13: raftlock.v1.SessionRequest.describe:type_name -> raftlock.v1.Describe
-	5,  // 14: raftlock.v1.SessionRequest.set_minimum:type_name -> raftlock.v1.SetMinimum
-	10, // 15: raftlock.v1.SessionRequest.trace:type_name -> raftlock.v1.Trace
+	33, // 0: raftlock.v1.Describe.metadata:type_name -> raftlock.v1.Describe.MetadataEntry
+	12, // 1: raftlock.v1.SessionRequest.open:type_name -> raftlock.v1.Open
+	13, // 2: raftlock.v1.SessionRequest.resume:type_name -> raftlock.v1.Resume
+	15, // 3: raftlock.v1.SessionRequest.beat:type_name -> raftlock.v1.Beat
+	16, // 4: raftlock.v1.SessionRequest.acquire:type_name -> raftlock.v1.Acquire
+	17, // 5: raftlock.v1.SessionRequest.cancel:type_name -> raftlock.v1.Cancel
+	18, // 6: raftlock.v1.SessionRequest.release:type_name -> raftlock.v1.Release
+	19, // 7: raftlock.v1.SessionRequest.set_ttl:type_name -> raftlock.v1.SetTTL
+	20, // 8: raftlock.v1.SessionRequest.reconcile:type_name -> raftlock.v1.Reconcile
+	22, // 9: raftlock.v1.SessionRequest.end:type_name -> raftlock.v1.End
+	14, // 10: raftlock.v1.SessionRequest.join:type_name -> raftlock.v1.Join
+	9,  // 11: raftlock.v1.SessionRequest.take:type_name -> raftlock.v1.Take
+	10, // 12: raftlock.v1.SessionRequest.convert:type_name -> raftlock.v1.Convert
+	5,  // 13: raftlock.v1.SessionRequest.describe:type_name -> raftlock.v1.Describe
+	6,  // 14: raftlock.v1.SessionRequest.set_minimum:type_name -> raftlock.v1.SetMinimum
+	11, // 15: raftlock.v1.SessionRequest.trace:type_name -> raftlock.v1.Trace
 	0,  // 16: raftlock.v1.Terms.mode:type_name -> raftlock.v1.Mode
-	15, // 17: raftlock.v1.Take.acquire:type_name -> raftlock.v1.Acquire
+	16, // 17: raftlock.v1.Take.acquire:type_name -> raftlock.v1.Acquire
 	0,  // 18: raftlock.v1.Convert.mode:type_name -> raftlock.v1.Mode
-	33, // 19: raftlock.v1.Acquire.metadata:type_name -> raftlock.v1.Acquire.MetadataEntry
-	7,  // 20: raftlock.v1.Acquire.terms:type_name -> raftlock.v1.Terms
+	34, // 19: raftlock.v1.Acquire.metadata:type_name -> raftlock.v1.Acquire.MetadataEntry
+	8,  // 20: raftlock.v1.Acquire.terms:type_name -> raftlock.v1.Terms
 	1,  // 21: raftlock.v1.Release.cause:type_name -> raftlock.v1.HoldEnd
-	20, // 22: raftlock.v1.Reconcile.named:type_name -> raftlock.v1.Belief
+	21, // 22: raftlock.v1.Reconcile.named:type_name -> raftlock.v1.Belief
 	1,  // 23: raftlock.v1.Belief.ended:type_name -> raftlock.v1.HoldEnd
-	25, // 24: raftlock.v1.SessionResponse.attached:type_name -> raftlock.v1.Attached
-	26, // 25: raftlock.v1.SessionResponse.answer:type_name -> raftlock.v1.Answer
-	27, // 26: raftlock.v1.SessionResponse.update:type_name -> raftlock.v1.Update
-	29, // 27: raftlock.v1.SessionResponse.lease:type_name -> raftlock.v1.Lease
-	30, // 28: raftlock.v1.SessionResponse.reconciled:type_name -> raftlock.v1.Reconciled
-	31, // 29: raftlock.v1.SessionResponse.ended:type_name -> raftlock.v1.Ended
-	24, // 30: raftlock.v1.SessionResponse.reach:type_name -> raftlock.v1.Reach
-	23, // 31: raftlock.v1.SessionResponse.converted:type_name -> raftlock.v1.Converted
-	2,  // 32: raftlock.v1.Converted.reason:type_name -> raftlock.v1.Reason
-	28, // 33: raftlock.v1.Converted.standing:type_name -> raftlock.v1.Standing
-	2,  // 34: raftlock.v1.Reach.reason:type_name -> raftlock.v1.Reason
-	2,  // 35: raftlock.v1.Attached.reason:type_name -> raftlock.v1.Reason
-	2,  // 36: raftlock.v1.Answer.reason:type_name -> raftlock.v1.Reason
-	28, // 37: raftlock.v1.Answer.standing:type_name -> raftlock.v1.Standing
-	28, // 38: raftlock.v1.Update.standing:type_name -> raftlock.v1.Standing
-	3,  // 39: raftlock.v1.Standing.state:type_name -> raftlock.v1.Standing.State
-	2,  // 40: raftlock.v1.Standing.reason:type_name -> raftlock.v1.Reason
-	0,  // 41: raftlock.v1.Standing.mode:type_name -> raftlock.v1.Mode
-	28, // 42: raftlock.v1.Reconciled.standings:type_name -> raftlock.v1.Standing
-	26, // 43: raftlock.v1.Reconciled.answers:type_name -> raftlock.v1.Answer
-	2,  // 44: raftlock.v1.Ended.reason:type_name -> raftlock.v1.Reason
-	45, // [45:45] is the sub-list for method output_type
-	45, // [45:45] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	26, // 24: raftlock.v1.SessionResponse.attached:type_name -> raftlock.v1.Attached
+	27, // 25: raftlock.v1.SessionResponse.answer:type_name -> raftlock.v1.Answer
+	28, // 26: raftlock.v1.SessionResponse.update:type_name -> raftlock.v1.Update
+	30, // 27: raftlock.v1.SessionResponse.lease:type_name -> raftlock.v1.Lease
+	31, // 28: raftlock.v1.SessionResponse.reconciled:type_name -> raftlock.v1.Reconciled
+	32, // 29: raftlock.v1.SessionResponse.ended:type_name -> raftlock.v1.Ended
+	25, // 30: raftlock.v1.SessionResponse.reach:type_name -> raftlock.v1.Reach
+	24, // 31: raftlock.v1.SessionResponse.converted:type_name -> raftlock.v1.Converted
+	3,  // 32: raftlock.v1.Converted.reason:type_name -> raftlock.v1.Reason
+	29, // 33: raftlock.v1.Converted.standing:type_name -> raftlock.v1.Standing
+	3,  // 34: raftlock.v1.Reach.reason:type_name -> raftlock.v1.Reason
+	3,  // 35: raftlock.v1.Attached.reason:type_name -> raftlock.v1.Reason
+	2,  // 36: raftlock.v1.Attached.cause:type_name -> raftlock.v1.Cause
+	3,  // 37: raftlock.v1.Answer.reason:type_name -> raftlock.v1.Reason
+	29, // 38: raftlock.v1.Answer.standing:type_name -> raftlock.v1.Standing
+	2,  // 39: raftlock.v1.Answer.cause:type_name -> raftlock.v1.Cause
+	29, // 40: raftlock.v1.Update.standing:type_name -> raftlock.v1.Standing
+	4,  // 41: raftlock.v1.Standing.state:type_name -> raftlock.v1.Standing.State
+	3,  // 42: raftlock.v1.Standing.reason:type_name -> raftlock.v1.Reason
+	0,  // 43: raftlock.v1.Standing.mode:type_name -> raftlock.v1.Mode
+	29, // 44: raftlock.v1.Reconciled.standings:type_name -> raftlock.v1.Standing
+	27, // 45: raftlock.v1.Reconciled.answers:type_name -> raftlock.v1.Answer
+	3,  // 46: raftlock.v1.Ended.reason:type_name -> raftlock.v1.Reason
+	47, // [47:47] is the sub-list for method output_type
+	47, // [47:47] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_api_raftlock_v1_session_proto_init() }
@@ -3005,7 +3078,7 @@ func file_api_raftlock_v1_session_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_raftlock_v1_session_proto_rawDesc), len(file_api_raftlock_v1_session_proto_rawDesc)),
-			NumEnums:      4,
+			NumEnums:      5,
 			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   0,

@@ -4,6 +4,8 @@ from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
 
+CAUSE_DRAINED: Cause
+CAUSE_UNSPECIFIED: Cause
 DESCRIPTOR: _descriptor.FileDescriptor
 HOLD_END_MAXIMUM_TIME: HoldEnd
 HOLD_END_NOT_RENEWED: HoldEnd
@@ -61,23 +63,26 @@ class Acquire(_message.Message):
     def __init__(self, seq: _Optional[int] = ..., lock: _Optional[str] = ..., priority: _Optional[int] = ..., metadata: _Optional[_Mapping[str, str]] = ..., terms: _Optional[_Union[Terms, _Mapping]] = ..., **kwargs) -> None: ...
 
 class Answer(_message.Message):
-    __slots__ = ["detail", "reason", "seq", "standing", "ttl_nanos", "unknown"]
+    __slots__ = ["cause", "detail", "reason", "seq", "standing", "ttl_nanos", "unknown"]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
     DETAIL_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     SEQ_FIELD_NUMBER: _ClassVar[int]
     STANDING_FIELD_NUMBER: _ClassVar[int]
     TTL_NANOS_FIELD_NUMBER: _ClassVar[int]
     UNKNOWN_FIELD_NUMBER: _ClassVar[int]
+    cause: Cause
     detail: str
     reason: Reason
     seq: int
     standing: Standing
     ttl_nanos: int
     unknown: bool
-    def __init__(self, seq: _Optional[int] = ..., reason: _Optional[_Union[Reason, str]] = ..., detail: _Optional[str] = ..., unknown: bool = ..., standing: _Optional[_Union[Standing, _Mapping]] = ..., ttl_nanos: _Optional[int] = ...) -> None: ...
+    def __init__(self, seq: _Optional[int] = ..., reason: _Optional[_Union[Reason, str]] = ..., detail: _Optional[str] = ..., unknown: bool = ..., standing: _Optional[_Union[Standing, _Mapping]] = ..., ttl_nanos: _Optional[int] = ..., cause: _Optional[_Union[Cause, str]] = ...) -> None: ...
 
 class Attached(_message.Message):
-    __slots__ = ["clock_nanos", "deadline_nanos", "detail", "long_lists", "reason", "seq", "stream_bound", "ttl_nanos"]
+    __slots__ = ["cause", "clock_nanos", "deadline_nanos", "detail", "long_lists", "reason", "seq", "stream_bound", "ttl_nanos"]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
     CLOCK_NANOS_FIELD_NUMBER: _ClassVar[int]
     DEADLINE_NANOS_FIELD_NUMBER: _ClassVar[int]
     DETAIL_FIELD_NUMBER: _ClassVar[int]
@@ -86,6 +91,7 @@ class Attached(_message.Message):
     SEQ_FIELD_NUMBER: _ClassVar[int]
     STREAM_BOUND_FIELD_NUMBER: _ClassVar[int]
     TTL_NANOS_FIELD_NUMBER: _ClassVar[int]
+    cause: Cause
     clock_nanos: int
     deadline_nanos: int
     detail: str
@@ -94,7 +100,7 @@ class Attached(_message.Message):
     seq: int
     stream_bound: bool
     ttl_nanos: int
-    def __init__(self, seq: _Optional[int] = ..., reason: _Optional[_Union[Reason, str]] = ..., detail: _Optional[str] = ..., deadline_nanos: _Optional[int] = ..., ttl_nanos: _Optional[int] = ..., clock_nanos: _Optional[int] = ..., stream_bound: bool = ..., long_lists: bool = ...) -> None: ...
+    def __init__(self, seq: _Optional[int] = ..., reason: _Optional[_Union[Reason, str]] = ..., detail: _Optional[str] = ..., deadline_nanos: _Optional[int] = ..., ttl_nanos: _Optional[int] = ..., clock_nanos: _Optional[int] = ..., stream_bound: bool = ..., long_lists: bool = ..., cause: _Optional[_Union[Cause, str]] = ...) -> None: ...
 
 class Beat(_message.Message):
     __slots__ = ["clock_nanos"]
@@ -429,6 +435,9 @@ class Mode(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
 
 class HoldEnd(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
+
+class Cause(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
 
 class Reason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
