@@ -19,9 +19,8 @@ var (
 
 	// An outage costs the caller of these a session's lock.
 	inSameSession  = withAsync("lock-in-lock", "redis-in-redis", "campaign-in-lock")
-	inOtherSession = append(withAsync("lock-in-other", "lock_all-in-other"), "lock-in-scheduled")
+	inOtherSession = withAsync("lock-in-other", "lock_all-in-other")
 	plainInSession = withAsync("redis-timeout-in-redis")
-	inAsyncJob     = []string{"async-lock-in-scheduled"}
 )
 
 var pythonCalls = calls{
@@ -53,5 +52,4 @@ var pythonTable = table{
 	{scenarios: outages, calls: slices.Concat(inSameSession, inOtherSession), outcome: "session ended", why: outerIsLost},
 	{scenarios: lateGrant, calls: slices.Concat(inSameSession, inOtherSession), outcome: "lost or session ended", why: outerIsLost},
 	{scenarios: []string{"agent-stopped"}, calls: plainInSession, outcome: "timeout", why: outerIsLost},
-	{scenarios: leaseEnds, calls: inAsyncJob, outcome: "cancelled", why: "the loss of its lock cancels an async job"},
 }

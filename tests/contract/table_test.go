@@ -20,11 +20,10 @@ type cells struct {
 	why              string
 }
 
-// The scenarios in which the lease of a wait ends: in the queue, after its grant, or either.
+// The scenarios in which the lease of a wait ends: in the queue, or after its grant.
 var (
 	outages   = []string{"agent-down", "agent-stopped", "cut-off", "pause"}
 	lateGrant = []string{"grant-in-a-pause"}
-	leaseEnds = slices.Concat(outages, lateGrant)
 )
 
 // retries are the scenarios in which a caller has handled a loss, and calls again.

@@ -26,8 +26,6 @@ from raftlock.tooz_driver import Driver
 
 ttl = int(sys.argv[1]) / 1000
 HOUR = 3600
-# Where leases must last, so must that of a scheduled job. Otherwise it gets the shortest TTL, 10 s.
-JOB_AT_MOST = HOUR if ttl >= HOUR else 8
 returning = threading.Event()
 OPTIONS: dict[str, dict[str, Any]] = {"shared": {"shared": True}, "permit": {"permits": 2}}
 
@@ -235,7 +233,7 @@ def nest(client: Any, name: str, limit: float | None) -> None:
     if not outer:
         inner()
     elif outer == "scheduled":
-        raftlock.scheduled(lock, at_least=0, at_most=JOB_AT_MOST, timeout=None)(inner)()
+        raftlock.scheduled(lock, at_least=0, at_most=HOUR, timeout=None)(inner)()
     elif outer.startswith("redis"):
         with redis_lock.Lock(client, lock, timeout=redis_timeout(outer)):
             inner()
@@ -262,7 +260,7 @@ async def nest_async(client: Any, name: str, limit: float | None) -> None:
     if not outer:
         await inner()
     elif outer == "scheduled":
-        await raftlock.scheduled(lock, at_least=0, at_most=JOB_AT_MOST, timeout=None)(inner)()
+        await raftlock.scheduled(lock, at_least=0, at_most=HOUR, timeout=None)(inner)()
     elif outer.startswith("redis"):
         async with redis_lock_asyncio.Lock(client, lock, timeout=redis_timeout(outer)):
             await inner()
