@@ -1,5 +1,5 @@
-// Package health decides how healthy a cluster is, as one agent sees it. raftlock status, the web
-// page, the probes and the gauges only put its verdict into their own words.
+// Package health decides how healthy a cluster is, as one agent sees it, and words that verdict.
+// raftlock status, raftlock run, the web page, the probes and the gauges only report it.
 package health
 
 import (
@@ -34,19 +34,7 @@ type Verdict []Condition
 
 // Of judges an agent's status.
 func Of(s *api.StatusResponse) (v Verdict) {
-	var alive uint32
-	var missing, slow, low, notCounted bool
-	for _, n := range s.GetNodes() {
-		if n.Role != api.Node_ROLE_VOTER {
-			continue
-		}
-		if n.Alive {
-			alive++
-		}
-		missing, slow = missing || !n.Alive, slow || n.Slow
-		low = low || IsLow(s.StateBytes, n.StateMaxBytes)
-		notCounted = notCounted || n.NotCounted != ""
-	}
+	gone := len(voters(s, isMissing))
 	add := func(c Condition, applies bool) {
 		if applies {
 			v = append(v, c)
@@ -61,24 +49,19 @@ func Of(s *api.StatusResponse) (v Verdict) {
 	add(Full, s != nil && s.StateMaxBytes != nil && s.StateBytes >= *s.StateMaxBytes)
 	add(Starting, s.GetStarting() != "")
 	add(CatchingUp, s.GetBehind() > 0)
-	add(VoterMissing, missing)
-	add(TooFewVoters, alive < s.GetVotersWanted())
-	add(SlowVoter, slow)
-	add(LowOnSpace, low)
-	add(NotCounted, notCounted) // after the conditions that may be its cause
+	add(VoterMissing, gone > 0)
+	add(TooFewVoters, len(voters(s, anyNode))-gone < int(s.GetVotersWanted()))
+	add(SlowVoter, len(voters(s, (*api.Node).GetSlow)) > 0)
+	add(LowOnSpace, len(lowOnSpace(s)) > 0)
+	add(NotCounted, len(voters(s, isNotCounted)) > 0) // after the conditions that may be its cause
 	add(TenantsFault, s.GetTenantsFault() != "")
 	return v
 }
 
 // MayFail returns how many more voters may fail, so that those which count are still a majority.
 func MayFail(s *api.StatusResponse) int {
-	counted := 0
-	for _, n := range s.GetNodes() {
-		if n.Role == api.Node_ROLE_VOTER && n.Alive && n.NotCounted == "" {
-			counted++
-		}
-	}
-	return max(counted-int(s.GetQuorumSize()), 0)
+	counted := voters(s, func(n *api.Node) bool { return n.Alive && !isNotCounted(n) })
+	return max(len(counted)-int(s.GetQuorumSize()), 0)
 }
 
 // IsLow reports whether a state takes three quarters of the room that a disk has for it, or more.
@@ -102,6 +85,9 @@ func (v Verdict) Worst() Condition {
 
 // Grants reports whether this host's applications can get a lock.
 func (v Verdict) Grants() bool { return !v.Has(NoCluster, NoQuorum, NoLeader, Draining, Full) }
+
+// Degraded reports whether something is wrong, although locks work and the agent needs no repair.
+func (v Verdict) Degraded() bool { return len(v) > 0 && v.Grants() && !v.Has(Problem) }
 
 // Ready reports whether the agent does its part, so that another host may be stopped. Full disks do
 // not count: holders still need the agent, and a new host may be the cure.

@@ -89,7 +89,7 @@ func TestPageInBrowser(t *testing.T) {
 	b := busy{news: make(chan *api.Change)}
 	p := openPage(t, b)
 
-	p.Sees("h1", "n3 is missing.")
+	p.Sees("h1", "1 of 3 voters missing: n3.")
 	p.Sees("#detail", "n1 leads. Locks work. If one more voter fails, nobody gets a lock.")
 	p.Sees("#agents", "leader, east")
 	p.Sees("#agents", "on "+evil)

@@ -17,6 +17,7 @@ func agents(living, dead int) (all []*api.Node) {
 }
 
 func TestHeadline(t *testing.T) {
+	const down = "This host gets no new locks."
 	for _, c := range []struct {
 		name             string
 		st               *api.StatusResponse
@@ -27,25 +28,25 @@ func TestHeadline(t *testing.T) {
 		{"a machine has a majority", &api.StatusResponse{QuorumSize: 3, Nodes: agents(5, 0), CriticalMachines: []string{"m1"}},
 			Good, "Locks work, but depend on one machine.", "2 more voters may fail, but if machine m1 fails, nobody gets a lock. Spread"},
 		{"two machines are needed for now", &api.StatusResponse{QuorumSize: 3, Nodes: agents(4, 1), CriticalMachines: []string{"m1", "m2"}},
-			Degraded, "e is missing.", "but if machine m1 or m2 fails, nobody gets a lock. For a dead Kubernetes node, see docs/dead-node.md."},
+			Degraded, "1 of 5 voters missing: e.", "but if machine m1 or m2 fails, nobody gets a lock."},
 		{"one voter", &api.StatusResponse{QuorumSize: 1, Nodes: agents(1, 0)}, Good, "All is well.", "There is only one voter"},
-		{"one is missing", &api.StatusResponse{QuorumSize: 3, Nodes: agents(4, 1)}, Degraded, "e is missing.", "Locks work. One more voter may fail."},
-		{"two are missing", &api.StatusResponse{QuorumSize: 3, Nodes: agents(3, 2)}, Degraded, "d and e are missing.", "If one more voter fails, nobody gets a lock."},
-		{"one does not count", &api.StatusResponse{QuorumSize: 2, Nodes: append(agents(2, 0), &api.Node{Role: api.Node_ROLE_VOTER, Alive: true, NotCounted: "it lags"})},
-			Degraded, "A voter does not count.", "If one more voter fails, nobody gets a lock."},
+		{"one is missing", &api.StatusResponse{QuorumSize: 3, Nodes: agents(4, 1)}, Degraded, "1 of 5 voters missing: e.", "Locks work. One more voter may fail."},
+		{"two are missing", &api.StatusResponse{QuorumSize: 3, Nodes: agents(3, 2)}, Degraded, "2 of 5 voters missing: d, e.", "If one more voter fails, nobody gets a lock."},
+		{"one does not count", &api.StatusResponse{QuorumSize: 2, Nodes: append(agents(2, 0), &api.Node{Name: "c", Role: api.Node_ROLE_VOTER, Alive: true, NotCounted: "it lags"})},
+			Degraded, "1 of 3 voters not counted: c.", "If one more voter fails, nobody gets a lock."},
 		{"too few", &api.StatusResponse{QuorumSize: 2, VotersWanted: 5, Nodes: agents(3, 0)}, Degraded, "Only 3 of 5 voters.", "One more voter may fail."},
-		{"catching up", &api.StatusResponse{QuorumSize: 2, Behind: 9, Nodes: agents(3, 0)}, Degraded, "This agent is catching up.", "Locks work."},
-		{"starting", &api.StatusResponse{QuorumSize: 2, Starting: "waiting for c", Nodes: agents(3, 0)}, Degraded, "This agent is starting.", "Waiting for c."},
+		{"catching up", &api.StatusResponse{QuorumSize: 2, Behind: 9, Nodes: agents(3, 0)}, Degraded, "This voter catches up, and lacks 9 of the log's entries.", "Locks work."},
+		{"starting", &api.StatusResponse{QuorumSize: 2, Starting: "waiting for c", Nodes: agents(3, 0)}, Degraded, "Waiting for c; stop no other host.", "Locks work. raftlock"},
 		{"on a detour", &api.StatusResponse{QuorumSize: 2, Starting: detourtext.Reason("a", "a:1"), Behind: 9, Nodes: agents(2, 1)},
-			Degraded, "This agent reaches the leader only by a detour.", "No direct path to the leader a at a:1."},
-		{"full", &api.StatusResponse{QuorumSize: 2, StateBytes: 5, StateMaxBytes: new(uint64(5)), Nodes: agents(3, 0)}, Down, "Too few voters have disk space.", "Release locks"},
-		{"no room at all", &api.StatusResponse{QuorumSize: 2, StateBytes: 5, StateMaxBytes: new(uint64(0)), Nodes: agents(3, 0)}, Down, "Too few voters have disk space.", "held. Free disk space"},
-		{"not ready", &api.StatusResponse{Doing: "waiting for more agents"}, Degraded, "This agent is not ready.", "Waiting for more agents."},
-		{"not ready, no leader", &api.StatusResponse{Doing: "waiting for more agents"}, Down, "This agent is not ready.", "Waiting for more agents."},
-		{"drained", &api.StatusResponse{QuorumSize: 2, Draining: true, Nodes: agents(3, 0)}, Down, "This agent is being drained.", "gets a new lock"},
+			Degraded, "No direct path to the leader a at a:1; stop no other host.", "Locks work. raftlock"},
+		{"full", &api.StatusResponse{QuorumSize: 2, StateBytes: 5, StateMaxBytes: new(uint64(5)), Nodes: agents(3, 0)}, Down, down, "release locks"},
+		{"no room at all", &api.StatusResponse{QuorumSize: 2, StateBytes: 5, StateMaxBytes: new(uint64(0)), Nodes: agents(3, 0)}, Down, down, "refused; free disk space"},
+		{"a problem", &api.StatusResponse{Doing: "a restart would fail"}, Degraded, "This agent needs repair.", "A restart would fail."},
+		{"not ready, no leader", &api.StatusResponse{Doing: "waiting for more agents"}, Down, down, "Waiting for more agents."},
+		{"drained", &api.StatusResponse{QuorumSize: 2, Draining: true, Nodes: agents(3, 0)}, Down, down, "This agent is being drained"},
 		// Both can also mean that only this host is cut off.
-		{"an election", &api.StatusResponse{Reach: api.Reason_REASON_NO_LEADER, Nodes: agents(5, 0)}, Down, "This agent reaches no leader.", "see whether another agent reaches one"},
-		{"no quorum", &api.StatusResponse{Reach: api.Reason_REASON_NO_QUORUM, Nodes: agents(2, 3)}, Down, "Nobody on this host gets a lock.", "check the network"},
+		{"an election", &api.StatusResponse{Reach: api.Reason_REASON_NO_LEADER, Nodes: agents(5, 0)}, Down, down, "This agent reaches no leader."},
+		{"no quorum", &api.StatusResponse{Reach: api.Reason_REASON_NO_QUORUM, Nodes: agents(2, 3)}, Down, down, "This agent reaches no quorum (missing: c, d, e)"},
 	} {
 		c.st.ClusterId, c.st.HasQuorum = "c", c.health != Down || c.st.Draining || c.st.StateBytes > 0
 		health, headline, detail := assess(c.st)
@@ -53,7 +54,7 @@ func TestHeadline(t *testing.T) {
 			t.Errorf("%s: %s, %q, %q", c.name, health, headline, detail)
 		}
 	}
-	if health, _, detail := assess(&api.StatusResponse{}); health != Degraded || detail != "It belongs to no cluster yet." {
+	if health, _, detail := assess(&api.StatusResponse{}); health != Degraded || detail != "This agent belongs to no cluster yet." {
 		t.Errorf("without a cluster: %s, %q", health, detail)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/api/health"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	"github.com/raftlock/raftlock/internal/errortext"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
@@ -55,28 +54,6 @@ func TestGetTellsOfPlainHolds(t *testing.T) {
 		}
 		if _, got, _ := strings.Cut(out.String(), "waiters:  0\n"); got != c.want {
 			t.Errorf("got\n%swant it to end with\n%s", &out, c.want)
-		}
-	}
-}
-
-func TestStatusSaysWhichDisksAreFull(t *testing.T) {
-	// Each character is a voter: with room (+), full (f), or missing (-).
-	for _, c := range []struct {
-		voters string
-		room   uint64
-		want   string
-	}{
-		{"+f-", 0, "too few voters have disk space (short of space: n2; missing: n3), so new locks are refused; free disk space"},
-		{"+ff", 9, "too few voters have disk space (short of space: n2, n3), so new locks are refused; release locks, or free disk space"},
-		{"fff", 9, "the voters' disks are full, so new locks are refused; release locks, or free disk space"},
-		{"", 0, "too few voters have disk space, so new locks are refused; free disk space"},
-	} {
-		s := raftlock.Status{Conditions: health.Verdict{health.Full}, StateMaxBytes: &c.room}
-		for i, v := range c.voters {
-			s.Nodes = append(s.Nodes, raftlock.Node{Name: "n" + string(rune('1'+i)), Role: "voter", Alive: v != '-', LowOnSpace: v == 'f'})
-		}
-		if got := summarize(s).text; got != "no: "+c.want {
-			t.Errorf("%q: got %q, want %q", c.voters, got, c.want)
 		}
 	}
 }

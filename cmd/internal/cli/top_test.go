@@ -21,7 +21,7 @@ var noon = time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)
 func busy() *overview {
 	o := &overview{statusAt: noon, locksAt: noon, status: raftlock.Status{
 		Agent: "n1", ClusterID: "c", Reach: "OK", HasQuorum: true, LeaderName: "n2", Term: 7, QuorumSize: 3, VotersWanted: 5,
-		Conditions: health.Verdict{health.VoterMissing},
+		Conditions: health.Verdict{health.VoterMissing}, Summary: "1 of 5 voters missing: n3",
 		Nodes: []raftlock.Node{
 			{Name: "n1", Role: "voter", Alive: true, Zone: "east"}, {Name: "n2", Role: "voter", Alive: true, Zone: "west"},
 			{Name: "n3", Role: "voter", Zone: "north"}, {Name: "n4", Role: "voter", Alive: true, Zone: "east"},

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/api/health"
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/internal/briefstatus"
 	"github.com/raftlock/raftlock/internal/errortext"
@@ -151,16 +153,10 @@ func (w Waiting) obstacle(ctx context.Context) string {
 		return err.Error()
 	case err != nil:
 		return ""
-	case s.Reach == "DENIED" || s.Reach == "LIMIT":
-		return s.Doing
-	case s.ClusterID == "":
-		return fmt.Sprintf("the agent is not ready yet: %s; see raftlock status", s.Doing)
+	case s.Conditions.Has(health.NoCluster, health.NoQuorum, health.NoLeader):
+		return s.Summary + "; see raftlock status"
 	case s.Draining && !w.Admitted():
 		return errortext.Drained
-	case s.Reach == "NO_QUORUM":
-		return "the agent reaches no quorum; see raftlock status"
-	case s.Reach == "NO_LEADER":
-		return "the agent reaches no leader; see raftlock status"
 	}
 	return ""
 }
@@ -196,9 +192,9 @@ func (r *run) overdue(err error) error {
 	}
 	switch {
 	case errors.Is(err, raftlock.ErrNoQuorum):
-		return errors.New(text + ": the agent reaches no quorum" + next)
+		return errors.New(text + ": " + health.Unreachable(raftlockv1.Reason_REASON_NO_QUORUM) + next)
 	case errors.Is(err, raftlock.ErrNoLeader):
-		return errors.New(text + ": the agent reaches no leader" + next)
+		return errors.New(text + ": " + health.Unreachable(raftlockv1.Reason_REASON_NO_LEADER) + next)
 	case errors.Is(err, raftlock.ErrQueueFull) && strings.Contains(err.Error(), errortext.Drained):
 		return errors.New(text + ": " + errortext.Drained + next)
 	case errors.Is(err, raftlock.ErrQueueFull):

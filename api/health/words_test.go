@@ -1,0 +1,40 @@
+package health
+
+import (
+	"testing"
+
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+)
+
+func TestSummary(t *testing.T) {
+	const restart, refused = "a restart would fail", ", so new locks are refused; "
+	for _, c := range []struct {
+		voters string // each character is a voter: well (+), with a full disk (f), or missing (-)
+		status *api.StatusResponse
+		want   string
+	}{
+		{"+++", &api.StatusResponse{}, ""},
+		{"++-", &api.StatusResponse{Doing: restart}, restart + "; also degraded: 1 of 3 voters missing: n3"},
+		{"+++", &api.StatusResponse{Doing: restart, TenantsFault: "a typo"}, restart + "; also degraded: tenants: a typo"},
+		{"+++", &api.StatusResponse{Doing: restart, Starting: "waiting for n2"}, restart + "; also degraded: waiting for n2; stop no other host"},
+		{"++-", &api.StatusResponse{Doing: "a lost address", Reach: api.Reason_REASON_NO_LEADER}, "this agent reaches no leader (missing: n3); a lost address"},
+		{"+--", &api.StatusResponse{Reach: api.Reason_REASON_NO_QUORUM}, "this agent reaches no quorum (missing: n2, n3); holds stay valid to their deadlines"},
+		{"+f-", &api.StatusResponse{StateMaxBytes: new(uint64(0))}, "too few voters have disk space (short of space: n2; missing: n3)" + refused + "free disk space"},
+		{"+ff", &api.StatusResponse{StateMaxBytes: new(uint64(9))}, "too few voters have disk space (short of space: n2, n3)" + refused + "release locks, or free disk space"},
+		{"fff", &api.StatusResponse{StateMaxBytes: new(uint64(9))}, "the voters' disks are full" + refused + "release locks, or free disk space"},
+		{"", &api.StatusResponse{StateMaxBytes: new(uint64(0))}, "too few voters have disk space" + refused + "free disk space"},
+	} {
+		s := c.status
+		s.ClusterId, s.HasQuorum, s.StateBytes = "c", s.Reach == api.Reason_REASON_UNSPECIFIED, 9
+		for i, v := range c.voters {
+			n := &api.Node{Name: "n" + string(rune('1'+i)), Role: api.Node_ROLE_VOTER, Alive: v != '-'}
+			if v == 'f' {
+				n.StateMaxBytes = s.StateMaxBytes
+			}
+			s.Nodes = append(s.Nodes, n)
+		}
+		if got := Summary(s); got != c.want {
+			t.Errorf("%q: got %q, want %q", c.voters, got, c.want)
+		}
+	}
+}
