@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/raftlock/raftlock/agent/local/problem"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -33,7 +33,7 @@ func textOf(describe func() string) string {
 }
 
 // addressLost reports whether the host no longer has the agent's address.
-func (a *Agent) addressLost() bool { return a.cfg.Problems.List()[problem.AddressLost] != "" }
+func (a *Agent) addressLost() bool { return finding.AddressLost.In(a.cfg.Problems.List()) }
 
 // loopbackProblem says which agent's loopback address keeps other hosts from connecting to it, or returns "".
 func (a *Agent) loopbackProblem() string {

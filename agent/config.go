@@ -13,8 +13,8 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
 	"github.com/raftlock/raftlock/agent/cluster/vitals"
 	"github.com/raftlock/raftlock/agent/local/audit"
-	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/agent/local/session"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -116,7 +116,7 @@ type Config struct {
 	NameOfStopped func(serverID string) string
 	Addressing    Addressing
 	// Problems has those that the daemon finds on the host. It may be nil.
-	Problems *problem.Board
+	Problems *finding.Board
 	// CertificateProblem says why the dates of the agent's certificate keep it from connecting to other agents.
 	// ExpiringCA names a CA of that certificate which must be renewed. Each may be nil, must be quick, and returns "" if
 	// nothing is wrong.

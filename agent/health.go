@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
-	"github.com/raftlock/raftlock/agent/local/problem"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
@@ -15,28 +15,30 @@ import (
 const survivorAfter = 30 * time.Second
 
 // Problems returns what this agent is waiting for, and what is wrong with it. It asks no other agent.
-func (a *Agent) Problems() problem.List {
+func (a *Agent) Problems() finding.List {
 	list, boot := a.cfg.Problems.List(), a.bootstrap.Status()
-	list[problem.Duplicate] = a.duplicates.Problem()
-	list[problem.Rival] = a.recovery.RivalProblem()
-	list[problem.RecoveryWait], list[problem.Recovery] = a.recovery.Doing()
-	list[problem.RaftServer] = a.member.Problem()
+	list.Add(finding.Duplicate.Each(a.duplicates.Problem())...)
+	list.Add(finding.Rival.Each(a.recovery.RivalProblem())...)
+	wait, decide := a.recovery.Doing()
+	list.Add(finding.RecoveryWait.Each(wait)...)
+	list.Add(finding.Recovery.Each(decide)...)
+	list.Add(finding.RaftServer.Each(a.member.Problem())...)
 	if a.leaderReached() == "" {
-		list[problem.Certificate] = textOf(a.cfg.CertificateProblem)
+		list.Add(finding.Certificate.Each(textOf(a.cfg.CertificateProblem))...)
 	}
 	if a.ClusterID() == "" {
-		list[problem.NoCluster] = a.whyNoCluster(boot)
+		list.Add(finding.NoCluster.Each(a.whyNoCluster(boot))...)
 	} else if a.isolated() {
-		list[problem.Isolated] = seesNobody + cmp.Or(a.whyApart(), a.joinAdvice())
+		list.Add(finding.Isolated.New(cmp.Or(a.whyApart(), a.joinAdvice())))
 	}
 	if len(boot.Clusters) > 1 {
-		list[problem.TwoClusters] = "sees more than one cluster in its gossip pool: " + strings.Join(boot.Clusters, " ")
+		list.Add(finding.TwoClusters.New(strings.Join(boot.Clusters, " ")))
 	}
 	return list
 }
 
-// Doing is that of Problems.
-func (a *Agent) Doing() string { return a.Problems().Doing() }
+// Doing returns the sentence of the most urgent problem that does harm now, or "".
+func (a *Agent) Doing() string { return health.Doing(a.Problems()) }
 
 // whyNoCluster says what an agent without a cluster is waiting for.
 func (a *Agent) whyNoCluster(boot membership.Status) string {
@@ -56,16 +58,17 @@ func (a *Agent) whyNoCluster(boot membership.Status) string {
 // answered heartbeat as proof of a quorum.
 func (a *Agent) OwnStatus() *api.StatusResponse {
 	s := a.statusWithoutDetour()
-	s.Starting = cmp.Or(s.Starting, a.brokenPathOfMember())
+	health.Report(s, finding.Detour.Each(a.brokenPathOfMember())...)
 	return s
 }
 
 func (a *Agent) statusWithoutDetour() *api.StatusResponse {
 	s := &api.StatusResponse{
-		Agent: a.Name(), ServerId: a.ServerID(), ClusterId: a.ClusterID(), Reach: a.Reach(), Behind: a.Behind(), Starting: a.Starting(),
+		Agent: a.Name(), ServerId: a.ServerID(), ClusterId: a.ClusterID(), Reach: a.Reach(), Behind: a.Behind(),
 	}
 	s.HasQuorum = s.Reach == api.Reason_REASON_OK
 	_, s.Draining = a.Sessions().Draining()
+	health.Report(s, finding.NotReadyYet.Each(a.Starting())...)
 	return s
 }
 

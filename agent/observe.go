@@ -36,7 +36,7 @@ func (c *census) of(count func() session.Census) session.Census {
 func (a *Agent) observed() telemetry.State {
 	c := a.census.of(a.Census)
 	status := a.OwnStatus()
-	_, _, other := a.Problems().Report(false)
+	other := len(a.Problems()) > 0
 	s := telemetry.State{
 		Active: c.Holds, Waiters: c.Waits, Sessions: c.Sessions, Backlog: a.Backlog(),
 		Holds: a.HoldAges,

@@ -7,11 +7,7 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// seesNobody is the status of an agent that is either partitioned or the last one alive. The agent
-// cannot tell which, so the text does not suggest a recovery.
-const seesNobody = "sees no other agent, and the cluster may work without this host: "
-
-// checkJoin follows seesNobody if no cause is known.
+// checkJoin is the cause of finding.Isolated if no cause is known.
 const checkJoin = "check the network, and that --join names a host that runs"
 
 // findsNobody is appended to the status of a new agent whose join hosts do not answer. Without this

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
-	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/api/health"
 )
 
@@ -117,7 +116,7 @@ func TestStoryOldClusterReturns(t *testing.T) {
 		}
 		c.stayStopped(lost...)
 		for _, m := range kept {
-			if got := m.Agent().Problems(); got != (problem.List{}) {
+			if got := m.Agent().Problems(); len(got) > 0 {
 				c.Fatal("%s in the recovered cluster says %q", m.Host.Name, got)
 			}
 		}

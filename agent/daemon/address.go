@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/local/problem"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
 )
 
@@ -127,7 +127,7 @@ func (d *Daemon) followAddress(ctx context.Context, list func(bind string) ([]ne
 		if choice.lost != wasLost {
 			d.markAddressLost(choice.lost)
 		}
-		lost := ""
+		var lost *finding.Finding
 		switch {
 		case next != bind:
 			if next == choice.former {
@@ -135,14 +135,14 @@ func (d *Daemon) followAddress(ctx context.Context, list func(bind string) ([]ne
 			}
 			return fmt.Errorf("%w: --bind %s was %s, and is now %s", ErrNewAddress, d.follows, bind, next)
 		case hostLacks(bind):
-			lost = lostAddressText(bind, cure)
+			lost = finding.AddressLost.New(bind, cure)
 		case advertised != bind && advertisesOwn && hostLacks(advertised):
-			lost = lostAddressText(advertised, "change --advertise, and restart the agent")
+			lost = finding.AddressLost.New(advertised, "change --advertise, and restart the agent")
 		}
-		if lost != "" && d.problems.List()[problem.AddressLost] == "" {
-			d.log.Error("this host has lost the agent's address", "reason", lost)
+		if lost != nil && !finding.AddressLost.In(d.problems.List()) {
+			d.log.Error("this host has lost the agent's address", "reason", finding.Sentence(lost))
 		}
-		d.problems.Set(problem.AddressLost, lost)
+		d.problems.Set(finding.AddressLost, lost)
 	}
 }
 
@@ -185,10 +185,6 @@ func (c *addressChoice) next() (_ netip.Addr, cure string) {
 		return next, ""
 	}
 	return c.current, "the agent waits for a usable address that matches --bind " + c.follows
-}
-
-func lostAddressText(ip netip.Addr, cure string) string {
-	return fmt.Sprintf("this host no longer has the address %s, so other agents cannot connect to it: %s", ip, cure)
 }
 
 // addresses returns the address on which the agent listens, and the one that it tells other agents.

@@ -22,8 +22,8 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
 	"github.com/raftlock/raftlock/agent/faults"
-	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/agent/local/service"
+	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/consensus/hraft"
@@ -75,7 +75,7 @@ type Daemon struct {
 	follows string
 
 	raftStores atomic.Pointer[hraft.Stores] // those that the agent was last given, for dataWatch
-	problems   problem.Board                // those of this host; the agent adds its own
+	problems   finding.Board                // those of this host; the agent adds its own
 
 	resolver *resolver       // of a tenant's sidecar; otherwise nil
 	cuttable *faults.Network // the network of a test agent; otherwise nil

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
-	"github.com/raftlock/raftlock/agent/local/problem"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus/hraft"
 )
 
@@ -63,7 +63,7 @@ func (w *dataWatch) checkAndMark() error {
 		w.reportDeleted()
 		return nil
 	}
-	w.problems.Set(problem.DataDirectory, "")
+	w.problems.Set(finding.DataDeleted, nil)
 	gone, fault := w.checkFiles(member || w.marked != lostNothing)
 	switch {
 	case len(gone) > 0:
@@ -158,15 +158,13 @@ func (w *dataWatch) unmark() {
 func (w *dataWatch) reportDeleted() {
 	dir := w.opt.DataDir
 	if id := w.data.serverID(); id != "" && id != w.agent.ServerID() {
-		w.problems.Set(problem.DataDirectory, "the data directory "+dir+
-			" was replaced, as by a disk that was mounted late: stop this agent, which does not use that data")
+		w.problems.Set(finding.DataDeleted, finding.DataReplaced.New(dir))
 		w.logged.Do(func() {
 			w.log.Error("the data directory was replaced; stop this agent, which does not use that data", "path", dir)
 		})
 		return
 	}
-	w.problems.Set(problem.DataDirectory, "the data directory "+dir+
-		" was deleted or moved away: its copy of the locks and tokens is lost when this agent stops")
+	w.problems.Set(finding.DataDeleted, finding.DataDeleted.New(dir))
 	w.logged.Do(func() {
 		w.log.Error("the data directory was deleted or moved away; this agent's state is lost when it stops", "path", dir)
 	})

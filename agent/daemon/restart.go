@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/local/problem"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
@@ -69,11 +69,13 @@ func runWithGrace(ctx context.Context, grace time.Duration, work func()) (finish
 }
 
 func (d *Daemon) setRestartProblem(text string) {
-	d.problems.Set(problem.RestartFails, text)
 	if text == "" {
+		d.problems.Set(finding.RestartFails, nil)
 		d.log.Info("the files are right again: the agent can be restarted")
 	} else {
-		d.log.Error("the agent would not come back from a restart", key.Reason, text)
+		f := finding.RestartFails.New(text)
+		d.problems.Set(finding.RestartFails, f)
+		d.log.Error("the agent would not come back from a restart", key.Reason, f.Text)
 	}
 }
 
@@ -108,10 +110,7 @@ func describeFaults(faults []error) string {
 			causes = append(causes, fmt.Sprintf("%.*s", faultLengthMax, strings.ToValidUTF8(first, "?")))
 		}
 	}
-	if len(causes) == 0 {
-		return ""
-	}
-	return "with these files a restart would fail, so correct them first: " + strings.Join(causes, "; ")
+	return strings.Join(causes, "; ")
 }
 
 // reloadFaults returns the errors of the files that the agent reloads. They come from the code that loads them at a

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/raftlock/raftlock/api/health"
 	"github.com/raftlock/raftlock/api/reasons"
 	"github.com/raftlock/raftlock/internal/chore"
 )
@@ -86,7 +87,7 @@ func (d *Daemon) statusLine() string {
 // role describes this agent's part in the cluster, such as "follower of b".
 func (d *Daemon) role() string {
 	if d.agent == nil {
-		return "tenant's sidecar " + d.local.Name() + ": " + cmp.Or(d.local.Problems().Doing(), reasons.Name(d.local.Reach()))
+		return "tenant's sidecar " + d.local.Name() + ": " + cmp.Or(health.Doing(d.local.Problems()), reasons.Name(d.local.Reach()))
 	}
 	if d.agent.ClusterID() == "" {
 		why := d.agent.Bootstrap().Status().Doing

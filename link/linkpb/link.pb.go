@@ -10,6 +10,7 @@
 package linkpb
 
 import (
+	v1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	command "github.com/raftlock/raftlock/fsm/command"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
@@ -4956,7 +4957,9 @@ type MembersAnswer struct {
 	// What only the answering leader can find. The members' own problems are in their vitals.
 	TenantProblems []*TenantProblem `protobuf:"bytes,23,rep,name=tenant_problems,json=tenantProblems,proto3" json:"tenant_problems,omitempty"`
 	// As in the StatusResponse of the public API.
-	Warnings      []string `protobuf:"bytes,24,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,24,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// What outlook and warnings say, as values. A leader of 0.15.0 sends none.
+	Findings      []*v1.Finding `protobuf:"bytes,25,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5078,6 +5081,13 @@ func (x *MembersAnswer) GetTenantProblems() []*TenantProblem {
 func (x *MembersAnswer) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *MembersAnswer) GetFindings() []*v1.Finding {
+	if x != nil {
+		return x.Findings
 	}
 	return nil
 }
@@ -6407,7 +6417,7 @@ var File_link_linkpb_link_proto protoreflect.FileDescriptor
 
 const file_link_linkpb_link_proto_rawDesc = "" +
 	"\n" +
-	"\x16link/linkpb/link.proto\x12\x10raftlock.link.v1\x1a\x19fsm/command/command.proto\"F\n" +
+	"\x16link/linkpb/link.proto\x12\x10raftlock.link.v1\x1a\x1aapi/raftlock/v1/read.proto\x1a\x19fsm/command/command.proto\"F\n" +
 	"\x0fSnapshotRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
@@ -6828,7 +6838,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\"7\n" +
 	"\aMembers\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
-	"\x05brief\x18\x02 \x01(\bR\x05brief\"\xdd\x04\n" +
+	"\x05brief\x18\x02 \x01(\bR\x05brief\"\x8f\x05\n" +
 	"\rMembersAnswer\x126\n" +
 	"\aservers\x18\x01 \x03(\v2\x1c.raftlock.link.v1.RaftServerR\aservers\x12\x18\n" +
 	"\aoutlook\x18\x02 \x03(\tR\aoutlook\x12\x18\n" +
@@ -6843,7 +6853,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\atenants\x18\x15 \x03(\v2\x1b.raftlock.link.v1.TenantUseR\atenants\x12?\n" +
 	"\ftenant_links\x18\x16 \x03(\v2\x1c.raftlock.link.v1.TenantLinkR\vtenantLinks\x12H\n" +
 	"\x0ftenant_problems\x18\x17 \x03(\v2\x1f.raftlock.link.v1.TenantProblemR\x0etenantProblems\x12\x1a\n" +
-	"\bwarnings\x18\x18 \x03(\tR\bwarningsB\x12\n" +
+	"\bwarnings\x18\x18 \x03(\tR\bwarnings\x120\n" +
+	"\bfindings\x18\x19 \x03(\v2\x14.raftlock.v1.FindingR\bfindingsB\x12\n" +
 	"\x10_state_max_bytes\"\x94\x01\n" +
 	"\n" +
 	"TenantLink\x12\x14\n" +
@@ -7081,6 +7092,7 @@ var file_link_linkpb_link_proto_goTypes = []any{
 	(*command.Standing)(nil),     // 79: raftlock.command.v1.Standing
 	(command.Code)(0),            // 80: raftlock.command.v1.Code
 	(*command.Process)(nil),      // 81: raftlock.command.v1.Process
+	(*v1.Finding)(nil),           // 82: raftlock.v1.Finding
 }
 var file_link_linkpb_link_proto_depIdxs = []int32{
 	12,  // 0: raftlock.link.v1.UpBatch.hello:type_name -> raftlock.link.v1.Hello
@@ -7162,35 +7174,36 @@ var file_link_linkpb_link_proto_depIdxs = []int32{
 	16,  // 76: raftlock.link.v1.MembersAnswer.tenants:type_name -> raftlock.link.v1.TenantUse
 	57,  // 77: raftlock.link.v1.MembersAnswer.tenant_links:type_name -> raftlock.link.v1.TenantLink
 	22,  // 78: raftlock.link.v1.MembersAnswer.tenant_problems:type_name -> raftlock.link.v1.TenantProblem
-	20,  // 79: raftlock.link.v1.RaftServer.vitals:type_name -> raftlock.link.v1.Vitals
-	60,  // 80: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
-	70,  // 81: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
-	56,  // 82: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
-	37,  // 83: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
-	48,  // 84: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
-	52,  // 85: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
-	44,  // 86: raftlock.link.v1.Answer.successors:type_name -> raftlock.link.v1.Successors
-	1,   // 87: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
-	62,  // 88: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
-	61,  // 89: raftlock.link.v1.TermAnswer.relay:type_name -> raftlock.link.v1.RelayOffer
-	66,  // 90: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
-	67,  // 91: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
-	68,  // 92: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
-	69,  // 93: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
-	65,  // 94: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
-	64,  // 95: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
-	6,   // 96: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
-	9,   // 97: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
-	43,  // 98: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
-	7,   // 99: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
-	11,  // 100: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
-	59,  // 101: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
-	8,   // 102: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
-	100, // [100:103] is the sub-list for method output_type
-	97,  // [97:100] is the sub-list for method input_type
-	97,  // [97:97] is the sub-list for extension type_name
-	97,  // [97:97] is the sub-list for extension extendee
-	0,   // [0:97] is the sub-list for field type_name
+	82,  // 79: raftlock.link.v1.MembersAnswer.findings:type_name -> raftlock.v1.Finding
+	20,  // 80: raftlock.link.v1.RaftServer.vitals:type_name -> raftlock.link.v1.Vitals
+	60,  // 81: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
+	70,  // 82: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
+	56,  // 83: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
+	37,  // 84: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
+	48,  // 85: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
+	52,  // 86: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
+	44,  // 87: raftlock.link.v1.Answer.successors:type_name -> raftlock.link.v1.Successors
+	1,   // 88: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
+	62,  // 89: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
+	61,  // 90: raftlock.link.v1.TermAnswer.relay:type_name -> raftlock.link.v1.RelayOffer
+	66,  // 91: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
+	67,  // 92: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
+	68,  // 93: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
+	69,  // 94: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
+	65,  // 95: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
+	64,  // 96: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
+	6,   // 97: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
+	9,   // 98: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
+	43,  // 99: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
+	7,   // 100: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
+	11,  // 101: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
+	59,  // 102: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
+	8,   // 103: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
+	101, // [101:104] is the sub-list for method output_type
+	98,  // [98:101] is the sub-list for method input_type
+	98,  // [98:98] is the sub-list for extension type_name
+	98,  // [98:98] is the sub-list for extension extendee
+	0,   // [0:98] is the sub-list for field type_name
 }
 
 func init() { file_link_linkpb_link_proto_init() }

@@ -19,10 +19,10 @@ import (
 	"github.com/raftlock/raftlock/agent/local/lines"
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/agent/local/policy"
-	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/agent/local/translate"
 	"github.com/raftlock/raftlock/agent/local/watch"
+	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/internal/throttle"
@@ -59,7 +59,7 @@ type Local interface {
 	Name() string
 	ClusterID() string
 	// Problems returns what the agent is waiting for, and what is wrong with it. It asks no other agent.
-	Problems() problem.List
+	Problems() finding.List
 	// Reach reports whether a leader is reachable.
 	Reach() api.Reason
 	// OwnStatus returns the part of the status that the agent knows without asking another.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/plain"
-	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/agent/local/watch"
+	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -19,7 +19,7 @@ type standIn struct{ cluster string }
 func (*standIn) Name() string                               { return "a" }
 func (*standIn) ServerID() string                           { return "1" }
 func (s *standIn) ClusterID() string                        { return s.cluster }
-func (*standIn) Problems() problem.List                     { return problem.List{} }
+func (*standIn) Problems() finding.List                     { return nil }
 func (*standIn) Reach() api.Reason                          { return api.Reason_REASON_NO_LEADER }
 func (*standIn) LeaderLink() (string, string, uint64, bool) { return "", "", 0, false }
 func (s *standIn) OwnStatus() *api.StatusResponse {

@@ -13,9 +13,9 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local"
 	"github.com/raftlock/raftlock/agent/local/audit"
-	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/agent/local/route"
 	"github.com/raftlock/raftlock/agent/local/session"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -47,7 +47,7 @@ type Config struct {
 	Log   *slog.Logger
 
 	Gone           func(*command.Process) bool
-	Problems       *problem.Board
+	Problems       *finding.Board
 	Admit          func(identity, command string, pid int32) (later time.Duration, ok bool)
 	Policy         session.Policy
 	Limits         string

@@ -3,8 +3,8 @@ package tenant
 import (
 	"context"
 
-	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/agent/local/route"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -12,14 +12,15 @@ import (
 )
 
 // Problems returns the problems that this sidecar knows of without asking the leader.
-func (s *Sidecar) Problems() problem.List { return s.problems(nil) }
+func (s *Sidecar) Problems() finding.List { return s.problems(nil) }
 
 // problems is Problems, with those that the leader's answer shows. use may be nil.
-func (s *Sidecar) problems(use *linkpb.TenantUse) problem.List {
+func (s *Sidecar) problems(use *linkpb.TenantUse) finding.List {
 	list := s.cfg.Problems.List()
-	list[problem.TenantLink], list[problem.TenantToken] = s.router.Trouble(), s.unknownToken(use)
+	list.Add(finding.TenantLink.Each(s.router.Trouble())...)
+	list.Add(finding.TenantToken.Each(s.unknownToken(use))...)
 	if s.ClusterID() == "" {
-		list[problem.NoCluster] = "looking for the leader"
+		list.Add(finding.NoCluster.New("looking for the leader"))
 	}
 	s.addObstacles(&list, use)
 	return list
@@ -46,7 +47,7 @@ func (s *Sidecar) Describe(ctx context.Context, to *api.StatusResponse) {
 	to.Nodes = []*api.Node{{Name: me.Agent, Role: api.Node_ROLE_TENANT, Alive: true, Version: to.Version}}
 	to.HasQuorum = to.HasQuorum && leader != (route.Leader{})
 	use := s.use(ctx, false)
-	s.problems(use).AddTo(to)
+	health.Report(to, s.problems(use)...)
 	if me.Tenant != "" {
 		to.OwnTenant = &api.OwnTenant{
 			Name: me.Tenant, Prefix: string(me.prefix), Prefixes: me.Prefixes, TokenExpiresUnixSeconds: me.Expires,
@@ -60,7 +61,7 @@ func (s *Sidecar) Describe(ctx context.Context, to *api.StatusResponse) {
 func (s *Sidecar) observed() telemetry.State {
 	c := s.Census()
 	use := s.use(context.Background(), true) // it has a timeout
-	_, _, other := s.problems(use).Report(false)
+	other := len(s.problems(use)) > 0
 	state := telemetry.State{
 		Active: c.Holds, Waiters: c.Waits, Sessions: c.Sessions, Role: telemetry.Tenant, ClusterID: s.ClusterID(), Holds: s.holdAges,
 		Backlog: s.Backlog(),

@@ -2,12 +2,12 @@ package tenant
 
 import (
 	"context"
-	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/local/problem"
+	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -28,20 +28,20 @@ func (s *Sidecar) use(ctx context.Context, scrape bool) *linkpb.TenantUse {
 }
 
 // addObstacles adds why applications get no new locks although the leader accepts this sidecar. use may be nil.
-func (s *Sidecar) addObstacles(to *problem.List, use *linkpb.TenantUse) {
+func (s *Sidecar) addObstacles(to *finding.List, use *linkpb.TenantUse) {
 	me := s.identity.Load()
 	prefix := string(me.prefix)
 	overlaps := func(allowed string) bool {
 		return strings.HasPrefix(prefix, allowed) || strings.HasPrefix(allowed, prefix)
 	}
 	if me.Tenant != "" && !slices.ContainsFunc(me.Prefixes, overlaps) {
-		advice := "stop all the tenant's sidecars and their programs, and start them again"
 		if s.cfg.Prefix != nil {
-			advice = "correct --prefix"
+			to.Add(finding.TenantOwnPrefix.New(me.Tenant, strconv.Quote(prefix)))
+		} else {
+			to.Add(finding.TenantPrefix.New(me.Tenant, strconv.Quote(prefix)))
 		}
-		to[problem.TenantPrefix] = fmt.Sprintf("tenant %s may not use this sidecar's prefix %q; ask the cluster's operator for it, or %s", me.Tenant, prefix, advice)
 	}
 	if use != nil && use.MemoryBytes >= use.MemoryBytesMax {
-		to[problem.TenantMemory] = fmt.Sprintf("tenant %s has used up its quota \"memory\"; release locks, or ask the cluster's operator for a higher quota", me.Tenant)
+		to.Add(finding.TenantMemory.New(me.Tenant))
 	}
 }

@@ -84,6 +84,69 @@ func (Process) EnumDescriptor() ([]byte, []int) {
 	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{0}
 }
 
+type Finding_Severity int32
+
+const (
+	Finding_SEVERITY_UNSPECIFIED Finding_Severity = 0
+	// This agent waits for something, or needs an operator. It is not healthy.
+	Finding_SEVERITY_PROBLEM Finding_Severity = 1
+	// Locks work, but this agent is not ready, so no other agent should be stopped.
+	Finding_SEVERITY_STARTING Finding_Severity = 2
+	// The setup for tenants needs an operator. The cluster is degraded.
+	Finding_SEVERITY_FAULT Finding_Severity = 3
+	// A cause, or a change that is planned. By itself it changes no verdict.
+	Finding_SEVERITY_OUTLOOK Finding_Severity = 4
+	// A risk that lasts until an operator acts. It changes no verdict.
+	Finding_SEVERITY_WARNING Finding_Severity = 5
+)
+
+// Enum value maps for Finding_Severity.
+var (
+	Finding_Severity_name = map[int32]string{
+		0: "SEVERITY_UNSPECIFIED",
+		1: "SEVERITY_PROBLEM",
+		2: "SEVERITY_STARTING",
+		3: "SEVERITY_FAULT",
+		4: "SEVERITY_OUTLOOK",
+		5: "SEVERITY_WARNING",
+	}
+	Finding_Severity_value = map[string]int32{
+		"SEVERITY_UNSPECIFIED": 0,
+		"SEVERITY_PROBLEM":     1,
+		"SEVERITY_STARTING":    2,
+		"SEVERITY_FAULT":       3,
+		"SEVERITY_OUTLOOK":     4,
+		"SEVERITY_WARNING":     5,
+	}
+)
+
+func (x Finding_Severity) Enum() *Finding_Severity {
+	p := new(Finding_Severity)
+	*p = x
+	return p
+}
+
+func (x Finding_Severity) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Finding_Severity) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_raftlock_v1_read_proto_enumTypes[1].Descriptor()
+}
+
+func (Finding_Severity) Type() protoreflect.EnumType {
+	return &file_api_raftlock_v1_read_proto_enumTypes[1]
+}
+
+func (x Finding_Severity) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Finding_Severity.Descriptor instead.
+func (Finding_Severity) EnumDescriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{12, 0}
+}
+
 type Node_Role int32
 
 const (
@@ -128,11 +191,11 @@ func (x Node_Role) String() string {
 }
 
 func (Node_Role) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_raftlock_v1_read_proto_enumTypes[1].Descriptor()
+	return file_api_raftlock_v1_read_proto_enumTypes[2].Descriptor()
 }
 
 func (Node_Role) Type() protoreflect.EnumType {
-	return &file_api_raftlock_v1_read_proto_enumTypes[1]
+	return &file_api_raftlock_v1_read_proto_enumTypes[2]
 }
 
 func (x Node_Role) Number() protoreflect.EnumNumber {
@@ -141,7 +204,7 @@ func (x Node_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Node_Role.Descriptor instead.
 func (Node_Role) EnumDescriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{16, 0}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{17, 0}
 }
 
 type Change_What int32
@@ -199,11 +262,11 @@ func (x Change_What) String() string {
 }
 
 func (Change_What) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_raftlock_v1_read_proto_enumTypes[2].Descriptor()
+	return file_api_raftlock_v1_read_proto_enumTypes[3].Descriptor()
 }
 
 func (Change_What) Type() protoreflect.EnumType {
-	return &file_api_raftlock_v1_read_proto_enumTypes[2]
+	return &file_api_raftlock_v1_read_proto_enumTypes[3]
 }
 
 func (x Change_What) Number() protoreflect.EnumNumber {
@@ -212,7 +275,7 @@ func (x Change_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Change_What.Descriptor instead.
 func (Change_What) EnumDescriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{22, 0}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{23, 0}
 }
 
 type GetRequest struct {
@@ -1257,7 +1320,10 @@ type StatusResponse struct {
 	Backlog uint64 `protobuf:"varint,65,opt,name=backlog,proto3" json:"backlog,omitempty"`
 	// A recovery has replaced this agent's cluster, and an administrator must choose between the two.
 	// doing says how. It does not help to start missing voters.
-	Replaced      bool `protobuf:"varint,70,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	Replaced bool `protobuf:"varint,70,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	// All that the agent has found, with the most urgent problem first. doing, starting, outlook, warnings,
+	// tenants_fault and replaced are derived from these. An agent of 0.15.0 sends none.
+	Findings      []*Finding `protobuf:"bytes,71,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1544,6 +1610,103 @@ func (x *StatusResponse) GetReplaced() bool {
 	return false
 }
 
+func (x *StatusResponse) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+// Finding is one thing that an agent has found. docs/findings.md lists them.
+type Finding struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Names the kind, such as "address_lost". Later releases add codes. Compare this, and never the words.
+	Code     string           `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	Severity Finding_Severity `protobuf:"varint,2,opt,name=severity,proto3,enum=raftlock.v1.Finding_Severity" json:"severity,omitempty"`
+	// What was observed.
+	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	// What to do. Empty if the observation proves no cure.
+	Cure string `protobuf:"bytes,4,opt,name=cure,proto3" json:"cure,omitempty"`
+	// The page that says more, such as "docs/repair.md#a-voter-is-slow".
+	Manual string `protobuf:"bytes,5,opt,name=manual,proto3" json:"manual,omitempty"`
+	// The variable parts of text and cure, by name.
+	Values        map[string]string `protobuf:"bytes,6,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Finding) Reset() {
+	*x = Finding{}
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Finding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Finding) ProtoMessage() {}
+
+func (x *Finding) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Finding.ProtoReflect.Descriptor instead.
+func (*Finding) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Finding) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *Finding) GetSeverity() Finding_Severity {
+	if x != nil {
+		return x.Severity
+	}
+	return Finding_SEVERITY_UNSPECIFIED
+}
+
+func (x *Finding) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Finding) GetCure() string {
+	if x != nil {
+		return x.Cure
+	}
+	return ""
+}
+
+func (x *Finding) GetManual() string {
+	if x != nil {
+		return x.Manual
+	}
+	return ""
+}
+
+func (x *Finding) GetValues() map[string]string {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
 // Tenant says how much of its quotas a tenant uses, as the leader counts.
 type Tenant struct {
 	state                protoimpl.MessageState `protogen:"open.v1"`
@@ -1563,7 +1726,7 @@ type Tenant struct {
 
 func (x *Tenant) Reset() {
 	*x = Tenant{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[12]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1575,7 +1738,7 @@ func (x *Tenant) String() string {
 func (*Tenant) ProtoMessage() {}
 
 func (x *Tenant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[12]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1588,7 +1751,7 @@ func (x *Tenant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tenant.ProtoReflect.Descriptor instead.
 func (*Tenant) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{12}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Tenant) GetName() string {
@@ -1670,7 +1833,7 @@ type OwnTenant struct {
 
 func (x *OwnTenant) Reset() {
 	*x = OwnTenant{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[13]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1682,7 +1845,7 @@ func (x *OwnTenant) String() string {
 func (*OwnTenant) ProtoMessage() {}
 
 func (x *OwnTenant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[13]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1695,7 +1858,7 @@ func (x *OwnTenant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnTenant.ProtoReflect.Descriptor instead.
 func (*OwnTenant) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{13}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *OwnTenant) GetName() string {
@@ -1784,7 +1947,7 @@ type Totals struct {
 
 func (x *Totals) Reset() {
 	*x = Totals{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[14]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1796,7 +1959,7 @@ func (x *Totals) String() string {
 func (*Totals) ProtoMessage() {}
 
 func (x *Totals) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[14]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1809,7 +1972,7 @@ func (x *Totals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Totals.ProtoReflect.Descriptor instead.
 func (*Totals) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{14}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Totals) GetLocks() uint64 {
@@ -1853,7 +2016,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[15]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1865,7 +2028,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[15]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1878,7 +2041,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{15}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Key) GetId() string {
@@ -1929,7 +2092,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[16]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1941,7 +2104,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[16]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1954,7 +2117,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{16}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Node) GetName() string {
@@ -2075,7 +2238,7 @@ type CheckTokenRequest struct {
 
 func (x *CheckTokenRequest) Reset() {
 	*x = CheckTokenRequest{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[17]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2087,7 +2250,7 @@ func (x *CheckTokenRequest) String() string {
 func (*CheckTokenRequest) ProtoMessage() {}
 
 func (x *CheckTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[17]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2100,7 +2263,7 @@ func (x *CheckTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTokenRequest.ProtoReflect.Descriptor instead.
 func (*CheckTokenRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{17}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CheckTokenRequest) GetLock() string {
@@ -2127,7 +2290,7 @@ type CheckTokenResponse struct {
 
 func (x *CheckTokenResponse) Reset() {
 	*x = CheckTokenResponse{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[18]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2139,7 +2302,7 @@ func (x *CheckTokenResponse) String() string {
 func (*CheckTokenResponse) ProtoMessage() {}
 
 func (x *CheckTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[18]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2152,7 +2315,7 @@ func (x *CheckTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTokenResponse.ProtoReflect.Descriptor instead.
 func (*CheckTokenResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{18}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CheckTokenResponse) GetGood() bool {
@@ -2180,7 +2343,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[19]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2192,7 +2355,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[19]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2205,7 +2368,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{19}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WatchRequest) GetPrefix() string {
@@ -2247,7 +2410,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[20]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2259,7 +2422,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[20]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2272,7 +2435,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{20}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Position) GetIndex() uint64 {
@@ -2308,7 +2471,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[21]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2320,7 +2483,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[21]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2333,7 +2496,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{21}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WatchResponse) GetChanges() []*Change {
@@ -2383,7 +2546,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[22]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2395,7 +2558,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_read_proto_msgTypes[22]
+	mi := &file_api_raftlock_v1_read_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2408,7 +2571,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{22}
+	return file_api_raftlock_v1_read_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Change) GetWhat() Change_What {
@@ -2554,7 +2717,8 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\"\x0f\n" +
-	"\rStatusRequest\"\xf9\t\n" +
+	"\rStatusRequest\"\xab\n" +
+	"\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x1b\n" +
@@ -2598,8 +2762,26 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x11critical_machines\x18? \x03(\tR\x10criticalMachines\x12\x1a\n" +
 	"\bwarnings\x18@ \x03(\tR\bwarnings\x12\x18\n" +
 	"\abacklog\x18A \x01(\x04R\abacklog\x12\x1a\n" +
-	"\breplaced\x18F \x01(\bR\breplacedB\x12\n" +
-	"\x10_state_max_bytes\"\xf7\x02\n" +
+	"\breplaced\x18F \x01(\bR\breplaced\x120\n" +
+	"\bfindings\x18G \x03(\v2\x14.raftlock.v1.FindingR\bfindingsB\x12\n" +
+	"\x10_state_max_bytes\"\xa1\x03\n" +
+	"\aFinding\x12\x12\n" +
+	"\x04code\x18\x01 \x01(\tR\x04code\x129\n" +
+	"\bseverity\x18\x02 \x01(\x0e2\x1d.raftlock.v1.Finding.SeverityR\bseverity\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12\x12\n" +
+	"\x04cure\x18\x04 \x01(\tR\x04cure\x12\x16\n" +
+	"\x06manual\x18\x05 \x01(\tR\x06manual\x128\n" +
+	"\x06values\x18\x06 \x03(\v2 .raftlock.v1.Finding.ValuesEntryR\x06values\x1a9\n" +
+	"\vValuesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x91\x01\n" +
+	"\bSeverity\x12\x18\n" +
+	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10SEVERITY_PROBLEM\x10\x01\x12\x15\n" +
+	"\x11SEVERITY_STARTING\x10\x02\x12\x12\n" +
+	"\x0eSEVERITY_FAULT\x10\x03\x12\x14\n" +
+	"\x10SEVERITY_OUTLOOK\x10\x04\x12\x14\n" +
+	"\x10SEVERITY_WARNING\x10\x05\"\xf7\x02\n" +
 	"\x06Tenant\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bsidecars\x18\x02 \x01(\rR\bsidecars\x12!\n" +
@@ -2722,77 +2904,83 @@ func file_api_raftlock_v1_read_proto_rawDescGZIP() []byte {
 	return file_api_raftlock_v1_read_proto_rawDescData
 }
 
-var file_api_raftlock_v1_read_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_raftlock_v1_read_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_api_raftlock_v1_read_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_api_raftlock_v1_read_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_api_raftlock_v1_read_proto_goTypes = []any{
 	(Process)(0),               // 0: raftlock.v1.Process
-	(Node_Role)(0),             // 1: raftlock.v1.Node.Role
-	(Change_What)(0),           // 2: raftlock.v1.Change.What
-	(*GetRequest)(nil),         // 3: raftlock.v1.GetRequest
-	(*GetResponse)(nil),        // 4: raftlock.v1.GetResponse
-	(*GetSeveralRequest)(nil),  // 5: raftlock.v1.GetSeveralRequest
-	(*GetSeveralResponse)(nil), // 6: raftlock.v1.GetSeveralResponse
-	(*GetResult)(nil),          // 7: raftlock.v1.GetResult
-	(*LockInfo)(nil),           // 8: raftlock.v1.LockInfo
-	(*Waiter)(nil),             // 9: raftlock.v1.Waiter
-	(*Holder)(nil),             // 10: raftlock.v1.Holder
-	(*ListRequest)(nil),        // 11: raftlock.v1.ListRequest
-	(*ListResponse)(nil),       // 12: raftlock.v1.ListResponse
-	(*StatusRequest)(nil),      // 13: raftlock.v1.StatusRequest
-	(*StatusResponse)(nil),     // 14: raftlock.v1.StatusResponse
-	(*Tenant)(nil),             // 15: raftlock.v1.Tenant
-	(*OwnTenant)(nil),          // 16: raftlock.v1.OwnTenant
-	(*Totals)(nil),             // 17: raftlock.v1.Totals
-	(*Key)(nil),                // 18: raftlock.v1.Key
-	(*Node)(nil),               // 19: raftlock.v1.Node
-	(*CheckTokenRequest)(nil),  // 20: raftlock.v1.CheckTokenRequest
-	(*CheckTokenResponse)(nil), // 21: raftlock.v1.CheckTokenResponse
-	(*WatchRequest)(nil),       // 22: raftlock.v1.WatchRequest
-	(*Position)(nil),           // 23: raftlock.v1.Position
-	(*WatchResponse)(nil),      // 24: raftlock.v1.WatchResponse
-	(*Change)(nil),             // 25: raftlock.v1.Change
-	nil,                        // 26: raftlock.v1.LockInfo.MetadataEntry
-	nil,                        // 27: raftlock.v1.ListRequest.MetadataEntry
-	nil,                        // 28: raftlock.v1.Tenant.RefusalsEntry
-	nil,                        // 29: raftlock.v1.OwnTenant.RefusalsEntry
-	(Mode)(0),                  // 30: raftlock.v1.Mode
-	(Reason)(0),                // 31: raftlock.v1.Reason
+	(Finding_Severity)(0),      // 1: raftlock.v1.Finding.Severity
+	(Node_Role)(0),             // 2: raftlock.v1.Node.Role
+	(Change_What)(0),           // 3: raftlock.v1.Change.What
+	(*GetRequest)(nil),         // 4: raftlock.v1.GetRequest
+	(*GetResponse)(nil),        // 5: raftlock.v1.GetResponse
+	(*GetSeveralRequest)(nil),  // 6: raftlock.v1.GetSeveralRequest
+	(*GetSeveralResponse)(nil), // 7: raftlock.v1.GetSeveralResponse
+	(*GetResult)(nil),          // 8: raftlock.v1.GetResult
+	(*LockInfo)(nil),           // 9: raftlock.v1.LockInfo
+	(*Waiter)(nil),             // 10: raftlock.v1.Waiter
+	(*Holder)(nil),             // 11: raftlock.v1.Holder
+	(*ListRequest)(nil),        // 12: raftlock.v1.ListRequest
+	(*ListResponse)(nil),       // 13: raftlock.v1.ListResponse
+	(*StatusRequest)(nil),      // 14: raftlock.v1.StatusRequest
+	(*StatusResponse)(nil),     // 15: raftlock.v1.StatusResponse
+	(*Finding)(nil),            // 16: raftlock.v1.Finding
+	(*Tenant)(nil),             // 17: raftlock.v1.Tenant
+	(*OwnTenant)(nil),          // 18: raftlock.v1.OwnTenant
+	(*Totals)(nil),             // 19: raftlock.v1.Totals
+	(*Key)(nil),                // 20: raftlock.v1.Key
+	(*Node)(nil),               // 21: raftlock.v1.Node
+	(*CheckTokenRequest)(nil),  // 22: raftlock.v1.CheckTokenRequest
+	(*CheckTokenResponse)(nil), // 23: raftlock.v1.CheckTokenResponse
+	(*WatchRequest)(nil),       // 24: raftlock.v1.WatchRequest
+	(*Position)(nil),           // 25: raftlock.v1.Position
+	(*WatchResponse)(nil),      // 26: raftlock.v1.WatchResponse
+	(*Change)(nil),             // 27: raftlock.v1.Change
+	nil,                        // 28: raftlock.v1.LockInfo.MetadataEntry
+	nil,                        // 29: raftlock.v1.ListRequest.MetadataEntry
+	nil,                        // 30: raftlock.v1.Finding.ValuesEntry
+	nil,                        // 31: raftlock.v1.Tenant.RefusalsEntry
+	nil,                        // 32: raftlock.v1.OwnTenant.RefusalsEntry
+	(Mode)(0),                  // 33: raftlock.v1.Mode
+	(Reason)(0),                // 34: raftlock.v1.Reason
 }
 var file_api_raftlock_v1_read_proto_depIdxs = []int32{
-	8,  // 0: raftlock.v1.GetResponse.lock:type_name -> raftlock.v1.LockInfo
-	7,  // 1: raftlock.v1.GetSeveralResponse.results:type_name -> raftlock.v1.GetResult
-	4,  // 2: raftlock.v1.GetResult.response:type_name -> raftlock.v1.GetResponse
-	10, // 3: raftlock.v1.LockInfo.holder:type_name -> raftlock.v1.Holder
-	26, // 4: raftlock.v1.LockInfo.metadata:type_name -> raftlock.v1.LockInfo.MetadataEntry
-	30, // 5: raftlock.v1.LockInfo.mode:type_name -> raftlock.v1.Mode
-	10, // 6: raftlock.v1.LockInfo.held_by:type_name -> raftlock.v1.Holder
-	9,  // 7: raftlock.v1.LockInfo.queue:type_name -> raftlock.v1.Waiter
-	30, // 8: raftlock.v1.Waiter.mode:type_name -> raftlock.v1.Mode
+	9,  // 0: raftlock.v1.GetResponse.lock:type_name -> raftlock.v1.LockInfo
+	8,  // 1: raftlock.v1.GetSeveralResponse.results:type_name -> raftlock.v1.GetResult
+	5,  // 2: raftlock.v1.GetResult.response:type_name -> raftlock.v1.GetResponse
+	11, // 3: raftlock.v1.LockInfo.holder:type_name -> raftlock.v1.Holder
+	28, // 4: raftlock.v1.LockInfo.metadata:type_name -> raftlock.v1.LockInfo.MetadataEntry
+	33, // 5: raftlock.v1.LockInfo.mode:type_name -> raftlock.v1.Mode
+	11, // 6: raftlock.v1.LockInfo.held_by:type_name -> raftlock.v1.Holder
+	10, // 7: raftlock.v1.LockInfo.queue:type_name -> raftlock.v1.Waiter
+	33, // 8: raftlock.v1.Waiter.mode:type_name -> raftlock.v1.Mode
 	0,  // 9: raftlock.v1.Holder.process:type_name -> raftlock.v1.Process
-	27, // 10: raftlock.v1.ListRequest.metadata:type_name -> raftlock.v1.ListRequest.MetadataEntry
-	8,  // 11: raftlock.v1.ListResponse.locks:type_name -> raftlock.v1.LockInfo
-	31, // 12: raftlock.v1.StatusResponse.reach:type_name -> raftlock.v1.Reason
-	19, // 13: raftlock.v1.StatusResponse.nodes:type_name -> raftlock.v1.Node
-	18, // 14: raftlock.v1.StatusResponse.keys:type_name -> raftlock.v1.Key
-	17, // 15: raftlock.v1.StatusResponse.totals:type_name -> raftlock.v1.Totals
-	16, // 16: raftlock.v1.StatusResponse.own_tenant:type_name -> raftlock.v1.OwnTenant
-	15, // 17: raftlock.v1.StatusResponse.tenants:type_name -> raftlock.v1.Tenant
-	28, // 18: raftlock.v1.Tenant.refusals:type_name -> raftlock.v1.Tenant.RefusalsEntry
-	29, // 19: raftlock.v1.OwnTenant.refusals:type_name -> raftlock.v1.OwnTenant.RefusalsEntry
-	1,  // 20: raftlock.v1.Node.role:type_name -> raftlock.v1.Node.Role
-	23, // 21: raftlock.v1.WatchRequest.after:type_name -> raftlock.v1.Position
-	25, // 22: raftlock.v1.WatchResponse.changes:type_name -> raftlock.v1.Change
-	23, // 23: raftlock.v1.WatchResponse.position:type_name -> raftlock.v1.Position
-	2,  // 24: raftlock.v1.Change.what:type_name -> raftlock.v1.Change.What
-	10, // 25: raftlock.v1.Change.holder:type_name -> raftlock.v1.Holder
-	30, // 26: raftlock.v1.Change.mode:type_name -> raftlock.v1.Mode
-	31, // 27: raftlock.v1.Change.reason:type_name -> raftlock.v1.Reason
-	23, // 28: raftlock.v1.Change.position:type_name -> raftlock.v1.Position
-	29, // [29:29] is the sub-list for method output_type
-	29, // [29:29] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	29, // 10: raftlock.v1.ListRequest.metadata:type_name -> raftlock.v1.ListRequest.MetadataEntry
+	9,  // 11: raftlock.v1.ListResponse.locks:type_name -> raftlock.v1.LockInfo
+	34, // 12: raftlock.v1.StatusResponse.reach:type_name -> raftlock.v1.Reason
+	21, // 13: raftlock.v1.StatusResponse.nodes:type_name -> raftlock.v1.Node
+	20, // 14: raftlock.v1.StatusResponse.keys:type_name -> raftlock.v1.Key
+	19, // 15: raftlock.v1.StatusResponse.totals:type_name -> raftlock.v1.Totals
+	18, // 16: raftlock.v1.StatusResponse.own_tenant:type_name -> raftlock.v1.OwnTenant
+	17, // 17: raftlock.v1.StatusResponse.tenants:type_name -> raftlock.v1.Tenant
+	16, // 18: raftlock.v1.StatusResponse.findings:type_name -> raftlock.v1.Finding
+	1,  // 19: raftlock.v1.Finding.severity:type_name -> raftlock.v1.Finding.Severity
+	30, // 20: raftlock.v1.Finding.values:type_name -> raftlock.v1.Finding.ValuesEntry
+	31, // 21: raftlock.v1.Tenant.refusals:type_name -> raftlock.v1.Tenant.RefusalsEntry
+	32, // 22: raftlock.v1.OwnTenant.refusals:type_name -> raftlock.v1.OwnTenant.RefusalsEntry
+	2,  // 23: raftlock.v1.Node.role:type_name -> raftlock.v1.Node.Role
+	25, // 24: raftlock.v1.WatchRequest.after:type_name -> raftlock.v1.Position
+	27, // 25: raftlock.v1.WatchResponse.changes:type_name -> raftlock.v1.Change
+	25, // 26: raftlock.v1.WatchResponse.position:type_name -> raftlock.v1.Position
+	3,  // 27: raftlock.v1.Change.what:type_name -> raftlock.v1.Change.What
+	11, // 28: raftlock.v1.Change.holder:type_name -> raftlock.v1.Holder
+	33, // 29: raftlock.v1.Change.mode:type_name -> raftlock.v1.Mode
+	34, // 30: raftlock.v1.Change.reason:type_name -> raftlock.v1.Reason
+	25, // 31: raftlock.v1.Change.position:type_name -> raftlock.v1.Position
+	32, // [32:32] is the sub-list for method output_type
+	32, // [32:32] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_api_raftlock_v1_read_proto_init() }
@@ -2804,15 +2992,15 @@ func file_api_raftlock_v1_read_proto_init() {
 	file_api_raftlock_v1_read_proto_msgTypes[5].OneofWrappers = []any{}
 	file_api_raftlock_v1_read_proto_msgTypes[7].OneofWrappers = []any{}
 	file_api_raftlock_v1_read_proto_msgTypes[11].OneofWrappers = []any{}
-	file_api_raftlock_v1_read_proto_msgTypes[16].OneofWrappers = []any{}
-	file_api_raftlock_v1_read_proto_msgTypes[21].OneofWrappers = []any{}
+	file_api_raftlock_v1_read_proto_msgTypes[17].OneofWrappers = []any{}
+	file_api_raftlock_v1_read_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_raftlock_v1_read_proto_rawDesc), len(file_api_raftlock_v1_read_proto_rawDesc)),
-			NumEnums:      3,
-			NumMessages:   27,
+			NumEnums:      4,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -28,6 +28,7 @@ NOT_CONVERTED = {
     "StatusResponse.state_max_bytes": FOR_OPERATORS,
     "StatusResponse.tenants": FOR_OPERATORS,
     "StatusResponse.tenants_fault": FOR_OPERATORS,
+    "StatusResponse.findings": FOR_OPERATORS,
     "StatusResponse.replaced": FOR_OPERATORS,
     "StatusResponse.critical_machines": FOR_OPERATORS,
     "StatusResponse.backlog": FOR_OPERATORS,

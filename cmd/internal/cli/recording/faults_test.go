@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/raftlock/raftlock/agent"
-	"github.com/raftlock/raftlock/agent/local/problem"
 	"github.com/raftlock/raftlock/agent/local/tenant"
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 // fault is a problem that the daemon finds on a real host. Its own tests check when it does.
@@ -23,7 +23,7 @@ const (
 
 // findings tells an agent of faults, as the daemon does.
 type findings struct {
-	board   problem.Board
+	board   finding.Board
 	expired atomic.Bool
 }
 
@@ -37,10 +37,14 @@ func (f *findings) connectSidecar(cfg *tenant.Config) { cfg.Problems = &f.board 
 // set replaces the faults of the host.
 func (f *findings) set(faults []fault) {
 	f.expired.Store(slices.Contains(faults, certificateExpired))
-	for code, one := range map[problem.Code]fault{
-		problem.DataDirectory: dataDeleted, problem.AddressLost: addressLost, problem.RestartFails: restartFails,
+	for row, one := range map[*finding.Row]fault{
+		finding.DataDeleted: dataDeleted, finding.AddressLost: addressLost, finding.RestartFails: restartFails,
 	} {
-		f.board.Set(code, one.textIf(slices.Contains(faults, one)))
+		var found *finding.Finding
+		if slices.Contains(faults, one) {
+			found = &finding.Finding{Code: row.Code, Severity: row.Severity, Text: string(one), Manual: row.Manual}
+		}
+		f.board.Set(row, found)
 	}
 }
 

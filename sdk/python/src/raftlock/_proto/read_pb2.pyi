@@ -54,6 +54,37 @@ class CheckTokenResponse(_message.Message):
     good: bool
     def __init__(self, good: bool = ...) -> None: ...
 
+class Finding(_message.Message):
+    __slots__ = ["code", "cure", "manual", "severity", "text", "values"]
+    class Severity(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = []
+    class ValuesEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    CODE_FIELD_NUMBER: _ClassVar[int]
+    CURE_FIELD_NUMBER: _ClassVar[int]
+    MANUAL_FIELD_NUMBER: _ClassVar[int]
+    SEVERITY_FAULT: Finding.Severity
+    SEVERITY_FIELD_NUMBER: _ClassVar[int]
+    SEVERITY_OUTLOOK: Finding.Severity
+    SEVERITY_PROBLEM: Finding.Severity
+    SEVERITY_STARTING: Finding.Severity
+    SEVERITY_UNSPECIFIED: Finding.Severity
+    SEVERITY_WARNING: Finding.Severity
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    VALUES_FIELD_NUMBER: _ClassVar[int]
+    code: str
+    cure: str
+    manual: str
+    severity: Finding.Severity
+    text: str
+    values: _containers.ScalarMap[str, str]
+    def __init__(self, code: _Optional[str] = ..., severity: _Optional[_Union[Finding.Severity, str]] = ..., text: _Optional[str] = ..., cure: _Optional[str] = ..., manual: _Optional[str] = ..., values: _Optional[_Mapping[str, str]] = ...) -> None: ...
+
 class GetRequest(_message.Message):
     __slots__ = ["brief", "lock", "people", "stale"]
     BRIEF_FIELD_NUMBER: _ClassVar[int]
@@ -306,7 +337,7 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ["agent", "backlog", "behind", "certificate_expires_unix_nanos", "cluster_id", "cluster_version", "cluster_version_possible", "critical_machines", "doing", "draining", "has_quorum", "holds", "kernel_limits", "keys", "leader_id", "leader_name", "nodes", "outlook", "own_tenant", "plaintext", "quorum_size", "reach", "replaced", "server_id", "sessions", "starting", "state_bytes", "state_max_bytes", "tenants", "tenants_fault", "term", "totals", "version", "voters_wanted", "waits", "warnings"]
+    __slots__ = ["agent", "backlog", "behind", "certificate_expires_unix_nanos", "cluster_id", "cluster_version", "cluster_version_possible", "critical_machines", "doing", "draining", "findings", "has_quorum", "holds", "kernel_limits", "keys", "leader_id", "leader_name", "nodes", "outlook", "own_tenant", "plaintext", "quorum_size", "reach", "replaced", "server_id", "sessions", "starting", "state_bytes", "state_max_bytes", "tenants", "tenants_fault", "term", "totals", "version", "voters_wanted", "waits", "warnings"]
     AGENT_FIELD_NUMBER: _ClassVar[int]
     BACKLOG_FIELD_NUMBER: _ClassVar[int]
     BEHIND_FIELD_NUMBER: _ClassVar[int]
@@ -317,6 +348,7 @@ class StatusResponse(_message.Message):
     CRITICAL_MACHINES_FIELD_NUMBER: _ClassVar[int]
     DOING_FIELD_NUMBER: _ClassVar[int]
     DRAINING_FIELD_NUMBER: _ClassVar[int]
+    FINDINGS_FIELD_NUMBER: _ClassVar[int]
     HAS_QUORUM_FIELD_NUMBER: _ClassVar[int]
     HOLDS_FIELD_NUMBER: _ClassVar[int]
     KERNEL_LIMITS_FIELD_NUMBER: _ClassVar[int]
@@ -353,6 +385,7 @@ class StatusResponse(_message.Message):
     critical_machines: _containers.RepeatedScalarFieldContainer[str]
     doing: str
     draining: bool
+    findings: _containers.RepeatedCompositeFieldContainer[Finding]
     has_quorum: bool
     holds: int
     kernel_limits: _containers.RepeatedScalarFieldContainer[str]
@@ -379,7 +412,7 @@ class StatusResponse(_message.Message):
     voters_wanted: int
     waits: int
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, agent: _Optional[str] = ..., version: _Optional[str] = ..., server_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., doing: _Optional[str] = ..., reach: _Optional[_Union[_session_pb2.Reason, str]] = ..., leader_id: _Optional[str] = ..., leader_name: _Optional[str] = ..., term: _Optional[int] = ..., quorum_size: _Optional[int] = ..., has_quorum: bool = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., behind: _Optional[int] = ..., outlook: _Optional[_Iterable[str]] = ..., cluster_version: _Optional[int] = ..., cluster_version_possible: _Optional[int] = ..., voters_wanted: _Optional[int] = ..., draining: bool = ..., keys: _Optional[_Iterable[_Union[Key, _Mapping]]] = ..., plaintext: bool = ..., certificate_expires_unix_nanos: _Optional[int] = ..., starting: _Optional[str] = ..., kernel_limits: _Optional[_Iterable[str]] = ..., totals: _Optional[_Union[Totals, _Mapping]] = ..., state_bytes: _Optional[int] = ..., state_max_bytes: _Optional[int] = ..., own_tenant: _Optional[_Union[OwnTenant, _Mapping]] = ..., tenants: _Optional[_Iterable[_Union[Tenant, _Mapping]]] = ..., tenants_fault: _Optional[str] = ..., critical_machines: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., backlog: _Optional[int] = ..., replaced: bool = ...) -> None: ...
+    def __init__(self, agent: _Optional[str] = ..., version: _Optional[str] = ..., server_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., doing: _Optional[str] = ..., reach: _Optional[_Union[_session_pb2.Reason, str]] = ..., leader_id: _Optional[str] = ..., leader_name: _Optional[str] = ..., term: _Optional[int] = ..., quorum_size: _Optional[int] = ..., has_quorum: bool = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waits: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., behind: _Optional[int] = ..., outlook: _Optional[_Iterable[str]] = ..., cluster_version: _Optional[int] = ..., cluster_version_possible: _Optional[int] = ..., voters_wanted: _Optional[int] = ..., draining: bool = ..., keys: _Optional[_Iterable[_Union[Key, _Mapping]]] = ..., plaintext: bool = ..., certificate_expires_unix_nanos: _Optional[int] = ..., starting: _Optional[str] = ..., kernel_limits: _Optional[_Iterable[str]] = ..., totals: _Optional[_Union[Totals, _Mapping]] = ..., state_bytes: _Optional[int] = ..., state_max_bytes: _Optional[int] = ..., own_tenant: _Optional[_Union[OwnTenant, _Mapping]] = ..., tenants: _Optional[_Iterable[_Union[Tenant, _Mapping]]] = ..., tenants_fault: _Optional[str] = ..., critical_machines: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., backlog: _Optional[int] = ..., replaced: bool = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ...) -> None: ...
 
 class Tenant(_message.Message):
     __slots__ = ["memory_bytes", "memory_bytes_max", "name", "refusals", "requests", "requests_per_second_max", "sidecars", "sidecars_max"]

@@ -1,0 +1,175 @@
+// Package finding has the table of everything that an agent's status can report, and makes findings from its rows.
+// A finding carries its words with it, so a program can show one that its own table lacks. Package health derives the
+// status's other fields from a list of findings. No function here starts a goroutine.
+package finding
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+)
+
+// Finding is one thing that an agent has found. It must not be changed, because callers share it.
+type Finding = api.Finding
+
+// The severities. api.Finding_Severity explains them.
+const (
+	Problem  = api.Finding_SEVERITY_PROBLEM
+	Starting = api.Finding_SEVERITY_STARTING
+	Fault    = api.Finding_SEVERITY_FAULT
+	Outlook  = api.Finding_SEVERITY_OUTLOOK
+	Warning  = api.Finding_SEVERITY_WARNING
+)
+
+// Row describes one kind of finding.
+type Row struct {
+	// Code names the kind. Scripts compare it, so it never changes.
+	Code     string
+	Severity api.Finding_Severity
+	// Hides has the codes of the findings that this one explains, or whose cure would be wrong beside it. If both
+	// have the value {agent}, it hides only those about the same agent.
+	Hides []string
+	// Symptom lets every problem further up in the table hide this problem.
+	Symptom bool
+	// Text says what was observed. Cure says what that proves to be the right step, and is empty if it proves none.
+	// Both may have names in braces, which New replaces. {manual} stands for Manual.
+	Text, Cure string
+	// Manual is the page that says more, such as "docs/repair.md#a-voter-is-slow".
+	Manual string
+}
+
+// Table has all rows, in the order of table.go. It must not be changed.
+var Table []*Row
+
+func row(r Row) *Row {
+	Table = append(Table, &r)
+	return &r
+}
+
+// or adds another wording of r, with the same code.
+func (r *Row) or(text, cure string) *Row {
+	other := *r
+	other.Text, other.Cure = text, cure
+	return row(other)
+}
+
+// Names returns the names for which New needs values, in the order in which they first appear in Text and Cure.
+func (r *Row) Names() (names []string) {
+	for _, part := range strings.Split(r.Text+r.Cure, "{")[1:] {
+		if name, _, _ := strings.Cut(part, "}"); name != "manual" && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// New returns a finding of this kind. It takes one value for each of Names, and prints it as fmt.Sprint does.
+func (r *Row) New(values ...any) *Finding {
+	f := &Finding{Code: r.Code, Severity: r.Severity, Manual: r.Manual, Values: map[string]string{}}
+	pairs, names := []string{"{manual}", r.Manual}, r.Names()
+	for i, name := range names[:min(len(names), len(values))] {
+		f.Values[name] = strings.ToValidUTF8(fmt.Sprint(values[i]), "?") // protobuf would not encode it
+		pairs = append(pairs, "{"+name+"}", f.Values[name])
+	}
+	fill := strings.NewReplacer(pairs...)
+	f.Text, f.Cure = fill.Replace(r.Text), fill.Replace(r.Cure)
+	return f
+}
+
+// Each returns one finding for each value that is not empty. The row must have one name.
+func (r *Row) Each(values ...string) (list List) {
+	for _, value := range values {
+		if value != "" {
+			list.Add(r.New(value))
+		}
+	}
+	return list
+}
+
+// Is reports whether f has this row's code. f may be nil.
+func (r *Row) Is(f *Finding) bool { return f.GetCode() == r.Code }
+
+// In reports whether one of the findings has this row's code.
+func (r *Row) In(list List) bool { return slices.ContainsFunc(list, r.Is) }
+
+// Sentence joins the text and the cure of f. It returns "" for nil.
+func Sentence(f *Finding) string {
+	if f.GetCure() == "" {
+		return f.GetText()
+	}
+	return f.Text + "; " + f.Cure
+}
+
+// List is a list of findings. It has no nil.
+type List []*Finding
+
+// Add appends those of the findings that are not nil, so a check returns nil if it finds nothing.
+func (l *List) Add(findings ...*Finding) {
+	for _, f := range findings {
+		if f != nil {
+			*l = append(*l, f)
+		}
+	}
+}
+
+// First returns the first finding of a severity, or nil.
+func (l List) First(severity api.Finding_Severity) *Finding {
+	for _, f := range l {
+		if f.Severity == severity {
+			return f
+		}
+	}
+	return nil
+}
+
+// Sentences returns the Sentence of each finding.
+func (l List) Sentences() (sentences []string) {
+	for _, f := range l {
+		sentences = append(sentences, Sentence(f))
+	}
+	return sentences
+}
+
+// Shown returns a new list without the findings that others hide, and without repetitions. A hidden finding hides
+// nothing. The problems come first, in the order of the table. The others keep their order.
+func (l List) Shown() (shown List) {
+	for _, f := range l {
+		same := func(g *Finding) bool { return g.Code == f.Code && Sentence(g) == Sentence(f) }
+		if !l.hides(f) && !slices.ContainsFunc(shown, same) {
+			shown = append(shown, f)
+		}
+	}
+	slices.SortStableFunc(shown, func(a, b *Finding) int { return cmp.Compare(rank(a), rank(b)) })
+	return shown
+}
+
+// hides reports whether a finding that is shown hides f. It ends because no rows hide each other in a circle.
+func (l List) hides(f *Finding) bool {
+	symptom := rowOf(f).Symptom
+	return slices.ContainsFunc(l, func(by *Finding) bool {
+		a, b := by.Values["agent"], f.Values["agent"]
+		explains := slices.Contains(rowOf(by).Hides, f.Code) && (a == b || a == "" || b == "")
+		return (explains || symptom && rank(by) < rank(f)) && !l.hides(by)
+	})
+}
+
+// rank is a problem's place in the table. It is the same for all other findings, and comes last.
+func rank(f *Finding) int {
+	if i := index(f); i >= 0 && f.Severity == Problem {
+		return i
+	}
+	return len(Table)
+}
+
+// rowOf returns an empty row for a code that only a later release knows.
+func rowOf(f *Finding) Row {
+	if i := index(f); i >= 0 {
+		return *Table[i]
+	}
+	return Row{}
+}
+
+func index(f *Finding) int { return slices.IndexFunc(Table, func(r *Row) bool { return r.Is(f) }) }

@@ -1,0 +1,35 @@
+package linkpb
+
+import (
+	"slices"
+
+	"github.com/raftlock/raftlock/api/finding"
+)
+
+// Add adds those of the findings that are not nil. It adds their sentences too, which agents of 0.15.0 read.
+func (m *MembersAnswer) Add(findings ...*finding.Finding) {
+	for _, f := range findings {
+		switch {
+		case f == nil:
+			continue
+		case f.Severity == finding.Warning:
+			m.Warnings = append(m.Warnings, finding.Sentence(f))
+		default:
+			m.Outlook = append(m.Outlook, finding.Sentence(f))
+		}
+		m.Findings = append(m.Findings, f)
+	}
+}
+
+// Found returns a new list of the answer's findings. Those of a leader of 0.15.0 are its sentences, as they came.
+// m may be nil.
+func (m *MembersAnswer) Found() finding.List {
+	found := finding.List(slices.Clone(m.GetFindings()))
+	said := found.Sentences()
+	for _, f := range slices.Concat(finding.OldOutlook.Each(m.GetOutlook()...), finding.OldWarning.Each(m.GetWarnings()...)) {
+		if !slices.Contains(said, f.Text) {
+			found.Add(f)
+		}
+	}
+	return found
+}
