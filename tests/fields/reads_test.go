@@ -49,7 +49,7 @@ func TestFieldsReachJSON(t *testing.T) {
 			"StatusResponse.reach", "StatusResponse.server_id", "StatusResponse.sessions", "StatusResponse.starting",
 			"StatusResponse.state_bytes", "StatusResponse.state_max_bytes", "StatusResponse.tenants", "StatusResponse.tenants_fault",
 			"StatusResponse.totals", "StatusResponse.version", "StatusResponse.voters_wanted", "StatusResponse.waits",
-			"StatusResponse.warnings", "StatusResponse.replaced",
+			"StatusResponse.warnings", "StatusResponse.replaced", "StatusResponse.findings",
 		},
 	}, responses()...)
 }

@@ -30,8 +30,8 @@ $(GENERATORS): tools/go.mod tools/go.sum
 	@touch $@
 
 .PHONY: reference
-reference: ## check: regenerate docs/reference-*.md, from the help of the programs
-	RAFTLOCK_UPDATE_REFERENCE=1 $(GO) test -count=1 -run '^TestReferenceIsFresh$$' ./cmd/internal/cli ./cmd/internal/sidecar
+reference: ## check: regenerate docs/reference-*.md from the help of the programs, and docs/findings.md
+	RAFTLOCK_UPDATE_REFERENCE=1 $(GO) test -count=1 -run '^TestReferenceIsFresh$$' ./cmd/internal/cli ./cmd/internal/sidecar ./api/finding
 
 # Generates into an empty directory and compares both ways, so that a stale
 # file is found, and one whose .proto is gone.
