@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"math"
@@ -27,10 +26,10 @@ import (
 // looks for free pages, it does so on a goroutine of its own, where nobody can catch a
 // panic.
 //
-// The repair: before the database is opened, all of it is read on the caller's goroutine,
+// The repair: before the database is opened, all of it is checked (bolt_pages.go) on the caller's goroutine,
 // where a panic or a fault can be caught. It becomes the error ErrDamaged, unless a read has failed.
 //
-// Tests: TestDamagedStores, TestFailedReadIsNoDamage.
+// Tests: TestDamagedStores, TestFlippedBitsInTheDatabase, TestFailedReadIsNoDamage.
 
 // ErrDamaged means that a file has lost data that this server had acknowledged. The server must not
 // start with the rest: it could help to elect a leader that lacks committed entries. The file
@@ -106,30 +105,34 @@ func readBolt(path string, size int64) error {
 		return boltError(path, err)
 	}
 	defer func() { _ = db.Close() }()
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = file.Close() }()
 	return db.View(func(tx *bbolt.Tx) error {
 		if size < tx.Size() {
 			return damaged(fmt.Errorf("the file is truncated: it has %d bytes, want %d", size, tx.Size()))
 		}
-		return tx.ForEach(func(_ []byte, b *bbolt.Bucket) error {
+		pageSize := int64(db.Info().PageSize)
+		pages := boltPages{file, uint64(pageSize), make([]bool, tx.Size()/pageSize)}
+		if err := pages.check(uint64(tx.Cursor().Bucket().Root()), nil, nil); err != nil {
+			return err
+		}
+		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
+			if string(name) != "logs" && string(name) != "conf" { // the store would begin an empty bucket in its place
+				return damaged(errors.New("a bucket has an unknown name"))
+			}
 			var last []byte
-			return b.ForEach(func(k, v []byte) error {
+			return b.ForEach(func(k, _ []byte) error { // a small bucket has no page of its own
 				if bytes.Compare(last, k) >= 0 {
 					return damaged(errors.New("the database's keys are out of order"))
 				}
 				last = k
-				return readValue(path, v)
+				return nil
 			})
 		})
 	})
-}
-
-// readValue reads a value, because a large one has pages of its own. It fails only if the disk does. Otherwise a
-// memory fault means that the value's stored length is too large, and the entry at its start may still be whole.
-func readValue(path string, value []byte) error {
-	if catchDamage(path, func() error { crc32.ChecksumIEEE(value); return nil }) != nil {
-		return readAll(path)
-	}
-	return nil
 }
 
 // boltError describes why bbolt could not open a file, if that is not damage. It may be a failed write, of which
