@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 	"syscall"
 )
 
@@ -28,12 +29,24 @@ func Failed(err error) bool {
 // can do without must not be overwritten after such an error.
 func MayPass(err error) bool { return Failed(err) && !errors.Is(err, fs.ErrPermission) }
 
+// shortages are the errors that have another cure than the repair of a disk.
+var shortages = []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG, syscall.EROFS, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}
+
 type marked struct{ error }
 
-func (m marked) Unwrap() error { return m.error }
+// Unwrap also returns the error number of which a library has kept only the text.
+func (m marked) Unwrap() []error {
+	for _, errno := range shortages {
+		if strings.Contains(m.Error(), ": "+errno.Error()) {
+			return []error{m.error, errno}
+		}
+	}
+	return []error{m.error}
+}
 
 // Mark records that err, which must not be nil, comes from an operation in the data directory. It is for errors
-// without a path: bbolt and the Raft library often return only an error number, or only its text. The text stays.
+// without a path: bbolt and the Raft library often return only an error number, or only its text. The text stays,
+// and errors.Is finds a full or read-only disk in it.
 func Mark(err error) error { return marked{err} }
 
 // Marked reports whether err wraps a result of Mark.

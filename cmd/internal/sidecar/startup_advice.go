@@ -87,6 +87,8 @@ func (in installation) storageCure(err error) string {
 			" In a systemd unit, list the directory in ReadWritePaths=" + lastResort
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return "\nFree some space outside it, or enlarge the disk or the quota, and start the agent again"
+	case errors.Is(err, syscall.EFBIG):
+		return "\nRaise the limit on the size of the agent's files (ulimit -f, LimitFSIZE=), and start it again"
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE), errors.Is(err, syscall.ENOMEM):
 		return "\nThe agent lacks file descriptors or memory: raise its limit, or free some on this host, and start it again"
 	}
