@@ -43,6 +43,9 @@ func (n *Node) Leadership() *Leadership { return n.current.Load() }
 // opened.
 func (n *Node) Elections() uint64 { return n.raft.Elections() }
 
+// UnreadableSnapshot returns why this leader cannot read the snapshot that a follower needs, or nil.
+func (n *Node) UnreadableSnapshot() error { return n.raft.UnreadableSnapshot() }
+
 // AppliedIndex returns the index of the last entry that raft gave to the state machine.
 // The state machine may still be applying it.
 func (n *Node) AppliedIndex() uint64 { return n.raft.AppliedIndex() }

@@ -131,6 +131,13 @@ func (c *compaction) snapshotted(index uint64, bytes int64) {
 	signal(c.wake)
 }
 
+// newest returns the last index of the newest snapshot, or 0.
+func (c *compaction) newest() uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.snapshotIndex
+}
+
 func signal(to chan<- struct{}) {
 	select {
 	case to <- struct{}{}:
@@ -159,11 +166,11 @@ func (c *compaction) bytesFrom(index uint64) int64 {
 	return c.starts[len(c.starts)-1] - c.starts[i]
 }
 
-// beginIfDue reports whether a snapshot is due. If so, the caller must take it and then call end.
-func (c *compaction) beginIfDue(applied uint64) bool {
+// beginIfDue reports whether a snapshot is due or forced. If so, the caller must take it and then call end.
+func (c *compaction) beginIfDue(applied uint64, forced bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.bytesFrom(c.snapshotIndex+1)-c.bytesFrom(applied+1) < c.interval() {
+	if !forced && c.bytesFrom(c.snapshotIndex+1)-c.bytesFrom(applied+1) < c.interval() {
 		return false
 	}
 	c.working = make(chan struct{})
@@ -212,7 +219,8 @@ func (r *Raft) compact() {
 		case <-r.hooks.Closing:
 			return
 		}
-		if !r.compaction.beginIfDue(r.AppliedIndex()) {
+		rewrite := r.rewriteDue()
+		if !r.compaction.beginIfDue(r.AppliedIndex(), rewrite) {
 			r.cutLog()
 			continue
 		}
@@ -222,6 +230,8 @@ func (r *Raft) compact() {
 			case <-time.After(snapshotRetry):
 			case <-r.hooks.Closing:
 			}
+		} else if rewrite {
+			r.noteRewritten()
 		}
 	}
 }

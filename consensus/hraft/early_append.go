@@ -152,5 +152,5 @@ func (s snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	if s.of.Failed() != nil {
 		time.Sleep(transferPause)
 	}
-	return s.SnapshotStore.List()
+	return s.listWithNewest()
 }

@@ -42,7 +42,7 @@ type readable struct {
 
 func (r readable) List() ([]*raft.SnapshotMeta, error) {
 	all, err := r.SnapshotStore.List()
-	kept := slices.DeleteFunc(all, func(m *raft.SnapshotMeta) bool { return r.unread[m.ID] })
+	kept := slices.DeleteFunc(all, func(m *raft.SnapshotMeta) bool { return r.unread[m.ID] || !matchesName(m, m.ID) })
 	if err != nil || r.newest == "" || len(kept) > 0 && kept[0].Index >= indexOf(filepath.Base(r.newest)) {
 		return kept, err
 	}
@@ -51,7 +51,7 @@ func (r readable) List() ([]*raft.SnapshotMeta, error) {
 	if storage.Failed(err) {
 		return nil, err
 	}
-	if meta := new(raft.SnapshotMeta); json.Unmarshal(text, meta) == nil && meta.ID == filepath.Base(r.newest) {
+	if meta := new(raft.SnapshotMeta); json.Unmarshal(text, meta) == nil && meta.ID == filepath.Base(r.newest) && matchesName(meta, meta.ID) {
 		kept = slices.Insert(kept, 0, meta) // the error has passed
 	}
 	return kept, nil
@@ -115,9 +115,7 @@ func readSnapshots(dir string, store raft.SnapshotStore, logs raft.LogStore, log
 		meta, content, err := store.Open(e.Name())
 		if err == nil {
 			_ = content.Close()
-			// The checksum covers only the state, not meta.json, so compare meta.json
-			// with the name.
-			if meta.Version != 1 || !strings.HasPrefix(e.Name(), fmt.Sprintf("%d-%d-", meta.Term, meta.Index)) {
+			if !matchesName(meta, e.Name()) {
 				err = errors.New("meta.json does not match the snapshot's name")
 			}
 		}
@@ -146,6 +144,11 @@ func readSnapshots(dir string, store raft.SnapshotStore, logs raft.LogStore, log
 		log.Warn("a snapshot cannot be read; another one and the log have all of it", "error", err)
 	}
 	return r, nil
+}
+
+// matchesName compares meta.json with a snapshot's name, because the checksum covers only the state.
+func matchesName(meta *raft.SnapshotMeta, name string) bool {
+	return meta.Version == 1 && strings.HasPrefix(name, fmt.Sprintf("%d-%d-", meta.Term, meta.Index))
 }
 
 // indexOf parses a snapshot's last index from its name. For a malformed name it returns MaxUint64,

@@ -53,6 +53,7 @@ type Raft struct {
 	unwritten   unwritten
 	votes       votesLog
 	compaction  compaction
+	unreadable  unreadable
 	appendSizes appendSizes
 	slowWrites  throttle.Lines
 

@@ -57,7 +57,7 @@ func (s *server) start() {
 	s.state, s.closing = &list{}, make(chan struct{})
 	if s.alone {
 		var err error
-		if s.raft, err = raft.NewRaft(cfg.library(make(chan bool, 1000)), s.state, s.disk, s.disk, s.snapshots, cfg.Transport); err != nil {
+		if s.raft, err = raft.NewRaft(cfg.library(make(chan bool, 1000)), s.state, s.disk, s.disk, cfg.Snapshots, cfg.Transport); err != nil {
 			s.t.Fatal(err)
 		}
 		return

@@ -19,7 +19,7 @@ func (l *leading) voters(members *linkpb.MembersAnswer) (self succession.Voter, 
 		faster = vitals.Faster(members.Servers, own)
 		self.Slow, self.NoRoom = faster != nil, own.NoRoom
 	}
-	self.Preferred = cfg.PreferLeader
+	self.Preferred, self.Unreadable = cfg.PreferLeader, l.leadership.Node().UnreadableSnapshot() != nil
 	for _, m := range members.Servers {
 		if !m.Voter || m.ServerId == string(cfg.Consensus.ServerID) {
 			continue

@@ -19,6 +19,7 @@ func TestDue(t *testing.T) {
 	}{
 		{name: "a preferred leader stays", leader: Voter{Preferred: true}, at: never},
 		{name: "slow", leader: Voter{Preferred: true, Slow: true}, why: Slow, at: 10 * time.Second},
+		{name: "unreadable snapshot", leader: Voter{Unreadable: true}, why: Unreadable, at: 10 * time.Second},
 		{name: "full", leader: Voter{NoRoom: true}, why: Full, at: 10 * time.Second},
 		{name: "slow and full", leader: Voter{Slow: true, NoRoom: true}, why: Slow, at: 10 * time.Second},
 		{name: "slow with a break", leader: Voter{Slow: true}, event: flaws["no-faster"], why: Slow, at: 16 * time.Second},
@@ -54,6 +55,7 @@ func TestRetries(t *testing.T) {
 		Preference:  {inNextTerm: true},
 		Slow:        {later: true},
 		Full:        {later: true},
+		Unreadable:  {later: true},
 		Unreachable: {later: true},
 	} {
 		why, h := Reason(i), NewHistory("self")

@@ -23,6 +23,7 @@ const (
 	Preference                // another voter has --prefer-leader
 	Slow                      // the leader is much slower than a majority
 	Full                      // its disk has no room, while a majority's disks have
+	Unreadable                // it cannot read the snapshot that a follower needs
 	Unreachable               // a firewall separates it from most voters
 )
 
@@ -73,7 +74,8 @@ var rules = [...]struct {
 	NamedOrder:  {"an administrator asked for it", 0, []demand{stays, counts}, HasApplied, OnRequest},
 	Preference:  {"that voter has --prefer-leader", PreferredAfter, []demand{preferred, stays, counts, notSlow, connects}, HasApplied, NextTerm},
 	Slow:        {"this host's disk or CPU is slow", ailingFor, []demand{faster, stays, counts, notSlow}, HasApplied, WithBackOff},
-	Full:        {"this host's disk is nearly full", ailingFor, []demand{reports, stays, counts, notSlow}, HasApplied, WithBackOff},
+	Full:        {"this host's disk is nearly full, or refuses writes", ailingFor, []demand{reports, stays, counts, notSlow}, HasApplied, WithBackOff},
+	Unreadable:  {"this host cannot read the snapshot that a follower needs", ailingFor, []demand{stays, counts}, HasApplied, WithBackOff},
 	Unreachable: {"most voters cannot connect to this host", 0, []demand{connects}, Nothing, WithBackOff},
 }
 
@@ -94,6 +96,9 @@ func Reasons(leader Voter) (found []Reason) {
 	}
 	if leader.NoRoom {
 		found = append(found, Full)
+	}
+	if leader.Unreadable {
+		found = append(found, Unreadable)
 	}
 	if !leader.Preferred {
 		found = append(found, Preference)

@@ -19,6 +19,7 @@ type Voter struct {
 	Leaving    bool          // it is being drained, or may no longer vote
 	Reports    bool          // it reports its speed and its room
 	NoRoom     bool          // its disk has no room for the state, while a majority's disks have
+	Unreadable bool          // it leads, and cannot read the snapshot that a follower needs
 	Slow       bool          // a majority is much faster
 	LedSlowly  bool          // it has lately handed over because it was slow; see History.Waits
 	Faster     bool          // the leader is slow, and this voter is much faster

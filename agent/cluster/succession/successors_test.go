@@ -51,6 +51,7 @@ func TestDemands(t *testing.T) {
 		NamedOrder:  "silent stalled uncounted leaving",
 		Preference:  "silent stalled uncounted leaving slow blocked unpreferred",
 		Slow:        "silent stalled uncounted leaving slow no-faster",
+		Unreadable:  "silent stalled uncounted leaving",
 		Full:        "silent stalled uncounted leaving slow unreported",
 		Unreachable: "blocked",
 	} {
