@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"strings"
 	"syscall"
+
+	"github.com/raftlock/raftlock/internal/shortage"
 )
 
 // joinError is a failed attempt to join the agent at one address.
@@ -43,6 +45,9 @@ func (p *Pool) JoinProblem() string {
 			t.describe(failed.at))
 	}
 	text := fmt.Sprintf("the last join of %s failed (%s)", t.describe(failed.at), failed)
+	if shortage.Is(failed) {
+		return text
+	}
 	if t.isName() {
 		text += "; check the addresses to which that name resolves"
 	}

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/raftlock/raftlock/internal/shortage"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -234,7 +235,7 @@ func (j *joiner) alone() bool { return j.pool.view.Load().others == 0 }
 
 func (j *joiner) warnUnreachable(err error) {
 	attrs := []any{slog.Int("targets", len(j.pool.targets)), slog.Any(key.Error, err)}
-	if port := j.pool.cfg.Port; port != 0 && port != defaultPort && slices.ContainsFunc(j.pool.targets, func(t target) bool { return t.port == 0 }) {
+	if port := j.pool.cfg.Port; port != 0 && port != defaultPort && !shortage.Is(err) && slices.ContainsFunc(j.pool.targets, func(t target) bool { return t.port == 0 }) {
 		attrs = append(attrs, slog.String("hint", fmt.Sprintf("a --join without a port means port %d, as this agent's --gossip-port; write host:port if the other has another one", port)))
 	} else if problem := j.pool.JoinProblem(); problem != "" {
 		attrs = append(attrs, slog.String("hint", problem))

@@ -1,8 +1,11 @@
 package trust
 
 import (
+	"errors"
 	"io"
+	"net"
 	"strconv"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -46,5 +49,18 @@ func TestFailedDialsAreBounded(t *testing.T) {
 	}
 	if len(g.failedDials) > failedDialsMax || g.DialProblem(strconv.Itoa(failedDialsMax)) == "" {
 		t.Errorf("%d addresses, or not the newest", len(g.failedDials))
+	}
+}
+
+func TestShortageIsThatOfTheLastConnection(t *testing.T) {
+	g := &Guard{failedDials: map[string]string{}}
+	noPort := &net.OpError{Op: "dial", Err: syscall.EADDRNOTAVAIL}
+	for _, later := range []error{nil, syscall.ECONNREFUSED, ErrForeign} {
+		if g.noteDial("a", noPort); !errors.Is(g.Shortage(), noPort) {
+			t.Errorf("without a local port: %v", g.Shortage())
+		}
+		if g.noteDial("b", later); g.Shortage() != nil {
+			t.Errorf("after %v: %v", later, g.Shortage())
+		}
 	}
 }

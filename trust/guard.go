@@ -68,6 +68,7 @@ type Guard struct {
 	connections map[*provedConn]struct{}
 	// failedDials has the results of DialProblem, by address.
 	failedDials map[string]string
+	shortage    error // see Shortage
 	// keysErr and certificateErr say why the newest files were not loaded.
 	keysErr, certificateErr error
 }

@@ -2,17 +2,16 @@ package replica
 
 import (
 	"context"
-	"errors"
 	"os"
 	"runtime"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/cluster/succession"
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/internal/shortage"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -69,15 +68,11 @@ func (s *Server) unreachable(ctx context.Context, servers []consensus.Server) (i
 	return ids
 }
 
-// shortages are the errors of a host that lacks the resources for a connection.
-var shortages = []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.ENOBUFS, syscall.EADDRNOTAVAIL}
-
 // blocked reports whether the network refuses a connection, or has not made it when ctx ends.
 func (s *Server) blocked(ctx context.Context, address string) bool {
 	for {
 		err := s.cfg.Network.Connect(ctx, address)
-		var errno syscall.Errno
-		if err == nil || errors.As(err, &errno) && slices.Contains(shortages, errno) {
+		if err == nil || shortage.Is(err) {
 			return false
 		}
 		// The dialer has a timeout of its own, which also passes while this process does not run.
