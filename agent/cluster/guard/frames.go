@@ -86,7 +86,7 @@ func (s *Sidecar) Reserve(p consensus.Proposal, frame *linkpb.Propose) (guarded 
 // forTenant replaces the refusal of a full cluster, whose advice only the operator can follow. r may be nil.
 func forTenant(r *command.Result) *command.Result {
 	if r.GetCode() == command.Code_CODE_LIMIT && r.Limit == command.Limit_LIMIT_UNSPECIFIED {
-		return &command.Result{Code: r.Code, Detail: "the cluster is full: its servers' disks have no room for more locks; tell the cluster's operator"}
+		return &command.Result{Code: r.Code, Detail: "the disks of the cluster's servers take no more locks; tell the cluster's operator"}
 	}
 	return r
 }

@@ -15,6 +15,7 @@ const idsSlackMin = 1 << 20
 // room keeps the state within what the voters' disks can hold.
 type room struct {
 	stateMax atomic.Int64 // see LimitState
+	fault    atomic.Value // a string; see NoteDiskFault
 
 	// Only the proposer uses the rest.
 	index  uint64 // the last applied entry when there was room
@@ -23,6 +24,9 @@ type room struct {
 
 // LimitState sets the size in bytes from which the leader refuses what adds to the state.
 func (l *Leader) LimitState(bytes int64) { l.room.stateMax.Store(bytes) }
+
+// NoteDiskFault sets the error of a voter's disk that refuses writes, or "". It only explains a refusal.
+func (l *Leader) NoteDiskFault(fault string) { l.room.fault.Store(fault) }
 
 // KeptOutlook names the user with the most kept locks, once kept locks take a quarter of the room. That is
 // well before the cluster is full, and no process is left that would show whose they are.
@@ -56,17 +60,20 @@ func (l *Leader) admitAddition(c *command.Command, s *fsm.State) *command.Result
 	}
 	if r.fullAt < 0 {
 		r.fullAt = size
-		l.log.Warn("refusing new locks: too few voters have disk space for more", "state_bytes", size, "state_max_bytes", stateMax)
+		l.log.Warn("refusing new locks: too few voters can store more", "reason", r.refusal(size, stateMax), "state_bytes", size, "state_max_bytes", stateMax)
 	}
 	if !s.Adds(c) && (size < r.fullAt+max(r.fullAt/4, idsSlackMin) || !s.AddsRequestID(c)) {
 		return nil
 	}
-	return &command.Result{Code: command.Code_CODE_LIMIT, Detail: fullText(size, stateMax)}
+	return &command.Result{Code: command.Code_CODE_LIMIT, Detail: r.refusal(size, stateMax)}
 }
 
-// fullText explains a refusal to the application. Without any room, it does not help to release locks.
-func fullText(size, stateMax int64) string {
+// refusal explains a refusal to the application. Without any room, it does not help to release locks.
+func (r *room) refusal(size, stateMax int64) string {
 	const free = "free disk space on the hosts that raftlock status names"
+	if fault, _ := r.fault.Load().(string); stateMax == 0 && fault != "" {
+		return "too few voters can store new locks, because a disk refuses writes: " + fault + "; raftlock status names the hosts"
+	}
 	if stateMax == 0 {
 		return "the cluster is full: too few voters have disk space; " + free
 	}

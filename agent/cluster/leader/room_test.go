@@ -29,3 +29,19 @@ func TestOutlookNamesWhoKeepsLocks(t *testing.T) {
 		}
 	})
 }
+
+func TestRefusalCallsOnlyAFullDiskFull(t *testing.T) {
+	const readOnly = "read-only file system"
+	for _, c := range []struct {
+		fault    string
+		stateMax int64
+		full     bool
+	}{{"", 0, true}, {readOnly, 0, false}, {readOnly, 100, true}} { // in the last, a majority can write
+		var l Leader
+		l.NoteDiskFault(c.fault)
+		got := l.room.refusal(100, c.stateMax)
+		if strings.Contains(got, "free disk space") != c.full || strings.Contains(got, readOnly) == c.full {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}

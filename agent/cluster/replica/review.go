@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/succession"
@@ -26,6 +27,7 @@ func (s *Server) review(ctx context.Context, l *leading) {
 			return
 		}
 		members := l.members()
+		l.NoteDiskFault(vitals.DiskFault(members.Servers))
 		l.LimitState(vitals.StateMax(members.Servers))
 		self, others := l.voters(members)
 		why, successors := s.history.Due(self, others, s.cfg.Clock())
@@ -48,6 +50,9 @@ func (s *Server) review(ctx context.Context, l *leading) {
 // state: otherwise a full cluster would grow at each election.
 func (s *Server) awaitReports(ctx context.Context, l *leading) {
 	if space, ok := s.cfg.Space(); ok {
+		if space.Fault != nil {
+			l.NoteDiskFault(strings.ToValidUTF8(space.Fault.Error(), "?"))
+		}
 		l.LimitState(space.StateMax())
 	}
 	unreported := func(m *linkpb.RaftServer) bool { return m.Voter && m.Vitals == nil }

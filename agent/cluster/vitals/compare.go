@@ -67,6 +67,16 @@ func StateMaxOf(m *linkpb.RaftServer) int64 {
 	return int64(min(*m.Vitals.StateMaxBytes, Unlimited))
 }
 
+// DiskFault returns the error of a voter whose disk refuses writes, or "".
+func DiskFault(servers []*linkpb.RaftServer) string {
+	for _, m := range servers {
+		if fault := m.GetVitals().GetDiskFault(); fault != "" && m.Voter && !m.Silent {
+			return fault
+		}
+	}
+	return ""
+}
+
 // StateMax returns the size of the largest state for which a quorum of the voters has room. Silent
 // voters do not count, because the others have to commit without them.
 func StateMax(servers []*linkpb.RaftServer) int64 {

@@ -11,10 +11,12 @@ package vitals
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/raftlock/raftlock/consensus/hraft"
@@ -61,6 +63,7 @@ type Meter struct {
 	filesErr  error     // of the last Host.TryFiles
 	filesAt   time.Time // when that began
 	fault     string    // why the disk refuses writes, or empty
+	full      bool      // the fault is only that no byte is free, which stateMax says too
 }
 
 // New makes a Meter. It starts nothing.
@@ -190,10 +193,11 @@ func (m *Meter) measureSpace() (s hraft.Space, ok bool) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	full := ok && s.StateMax() == 0
 	s.Fault = cmp.Or(m.filesErr, m.writeErr)
 	ok = ok || s.Fault != nil
 	m.noteFault(s.Fault)
-	m.stateMax = nil
+	m.stateMax, m.full = nil, full && errors.Is(s.Fault, syscall.ENOSPC)
 	if ok {
 		m.stateMax = new(uint64(s.StateMax()))
 	}
@@ -205,7 +209,7 @@ func (m *Meter) noteFault(fault error) {
 	switch {
 	case fault != nil:
 		if m.fault == "" {
-			m.log.Warn("the disk refuses writes: it has no room for new locks, and snapshots are postponed", "error", fault)
+			m.log.Warn("the disk refuses writes: it takes no new locks, and snapshots are postponed", "error", fault)
 		}
 		m.fault = strings.ToValidUTF8(fault.Error(), "?") // it may have a path, and a link carries only UTF-8
 	case m.fault != "":
@@ -236,5 +240,9 @@ func (m *Meter) DiskDelay() time.Duration {
 func (m *Meter) Report() *linkpb.Vitals {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return &linkpb.Vitals{DiskDelayNanos: m.disk.median(), CpuDelayNanos: m.cpu.median(), StateMaxBytes: m.stateMax, DiskFault: m.fault}
+	v := &linkpb.Vitals{DiskDelayNanos: m.disk.median(), CpuDelayNanos: m.cpu.median(), StateMaxBytes: m.stateMax}
+	if !m.full {
+		v.DiskFault = m.fault
+	}
+	return v
 }

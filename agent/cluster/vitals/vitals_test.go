@@ -135,3 +135,21 @@ func TestNewFilesAreTriedRarely(t *testing.T) {
 		expect("after that snapshot was postponed", interval, false, true)
 	})
 }
+
+// A disk is reported as merely full only if both its error and its free space say so.
+func TestFullDiskHasNoOtherFault(t *testing.T) {
+	for _, c := range []struct {
+		free  int64
+		err   error
+		fault bool
+	}{{0, syscall.ENOSPC, false}, {1 << 30, syscall.ENOSPC, true}, {0, syscall.EROFS, true}} {
+		m := New(Host{
+			Space:    func() (hraft.Space, bool) { return hraft.Space{Free: c.free}, true },
+			TryFiles: func() error { return c.err },
+		}, slog.New(slog.DiscardHandler))
+		s, _ := m.MeasureSpace()
+		if v := m.Report(); (v.DiskFault != "") != c.fault || v.GetStateMaxBytes() != 0 || s.Fault == nil {
+			t.Errorf("%d bytes free and %v: reports %v, and %+v before a snapshot", c.free, c.err, v, s)
+		}
+	}
+}
