@@ -22,6 +22,8 @@ const (
 	Fault    = api.Finding_SEVERITY_FAULT
 	Outlook  = api.Finding_SEVERITY_OUTLOOK
 	Warning  = api.Finding_SEVERITY_WARNING
+	// Advice is never sent. raftlock status derives it from the list of agents, which every release sends.
+	Advice api.Finding_Severity = -1
 )
 
 // Row describes one kind of finding.

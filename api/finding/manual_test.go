@@ -28,6 +28,7 @@ var sections = []struct {
 	{Fault, "Faults", "The status says `degraded`."},
 	{Outlook, "Outlook", "These name a cause, or a change that is planned. By themselves they change no exit status, probe or alert."},
 	{Warning, "Warnings", "These risks last until you act. They change no exit status, probe or alert."},
+	{Advice, "Advice", "`raftlock status` adds these to its text, unless a finding hides them. They are not in the JSON."},
 }
 
 func TestReferenceIsFresh(t *testing.T) {

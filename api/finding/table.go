@@ -19,7 +19,7 @@ var (
 		Text: "{sentence}",
 	})
 	RecoveryWait = row(Row{
-		Code: "recovery_wait", Severity: Problem, Symptom: true, Manual: "docs/recover.md#1-run-the-recovery",
+		Code: "recovery_wait", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/recover.md#1-run-the-recovery",
 		Text: "{sentence}",
 	})
 	Recovery = row(Row{
@@ -31,11 +31,11 @@ var (
 		Text: "{sentence}",
 	})
 	AddressLost = row(Row{
-		Code: "address_lost", Severity: Problem, Manual: "docs/network.md",
+		Code: "address_lost", Severity: Problem, Hides: []string{"voters_down"}, Manual: "docs/network.md",
 		Text: "this host no longer has the address {address}, so other agents cannot connect to it: {cause}",
 	})
 	Certificate = row(Row{
-		Code: "certificate", Severity: Problem, Symptom: true, Manual: "docs/security.md",
+		Code: "certificate", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/security.md",
 		Text: "{error}",
 	})
 	TenantLink = row(Row{
@@ -98,6 +98,49 @@ var (
 // Tenants.
 
 // Keys and certificates.
+
+// What raftlock status derives from the list of agents. It is hidden by a finding that knows more.
+var (
+	RenewCertificate = row(Row{
+		Code: "renew_certificate", Severity: Advice, Manual: "docs/security.md#certificates-of-your-own",
+		Text: "voters are missing, and this agent's certificate has expired",
+		Cure: "renew the expired certificate, and check those of the other hosts: see {manual}",
+	})
+	StartVoters = row(Row{
+		Code: "voters_down", Severity: Advice, Manual: "docs/repair.md#a-voter-is-missing",
+		Text: "voters are missing",
+		Cure: "start the missing voters; for a dead host see docs/hosts.md#remove-a-dead-host, or docs/dead-node.md in Kubernetes",
+	})
+	VotersRun     = StartVoters.or(StartVoters.Text, "if they already run, see {manual}")
+	StartMajority = StartVoters.or("this agent reaches too few voters",
+		"if voters are down, start them with their disks: see docs/alerts.md#raftlocknoleader, or docs/dead-node.md in Kubernetes")
+	MajorityRuns = StartVoters.or(StartMajority.Text, "if they run, see what raftlock status says on their hosts")
+	ReplaceHost  = row(Row{
+		Code: "too_few_voters", Severity: Advice, Manual: "docs/hosts.md",
+		Text: "there are fewer voters than wanted",
+		Cure: "if a host has died, replace it: see {manual}, or docs/dead-node.md in Kubernetes",
+	})
+	MajorityMayBeLost = row(Row{
+		Code: "majority_may_be_lost", Severity: Advice, Manual: "docs/recover.md#when-the-majority-is-lost",
+		Text: "this agent reaches other agents, but too few voters",
+		Cure: "the missing voters may still run behind a network fault, or without their disks mounted; " +
+			"only if they and their disks are gone for good, see {manual}",
+	})
+	DisksMayBeAway = MajorityMayBeLost.or("this agent reaches other agents, but no member",
+		"no agent that answers has the locks: the voters may still run behind a network fault, or without their disks mounted")
+	DisksMayBeLost = MajorityMayBeLost.or(DisksMayBeAway.Text,
+		"only if all those disks are gone for good, restore a backup, or run raftlock admin recover --empty --above TOKEN: "+
+			"see docs/recover.md#every-disk-is-lost")
+	Outsiders = row(Row{
+		Code: "outsiders", Severity: Advice, Manual: "docs/recover.md#2-bring-in-the-hosts-that-missed-it",
+		Text: "not in this cluster: {agents}", Cure: "raftlock status there says why",
+	})
+	AloneOnLoopback = row(Row{
+		Code: "alone_on_loopback", Severity: Advice, Manual: "docs/network.md",
+		Text: "no other host can reach this agent, because it listens on a loopback address",
+		Cure: "for a cluster of several hosts, set bind and join, and start it again",
+	})
+)
 
 // The sentences of a leader of 0.15.0, which sends no findings.
 var (

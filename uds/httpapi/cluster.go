@@ -3,10 +3,10 @@ package httpapi
 import (
 	"net/http"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
-	"github.com/raftlock/raftlock/internal/detourtext"
 )
 
 // healthBody is the answer of the probes.
@@ -32,11 +32,11 @@ func (h *Handler) ready(w http.ResponseWriter, _ *http.Request) {
 		return
 	case v.Has(health.NoCluster, health.NoQuorum, health.NoLeader):
 		body = healthBody{Status: "not ready", Reason: reasons.Name(st.Reach)}
-	case v.Has(health.CatchingUp) && !detourtext.Is(st.Starting):
+	case v.Has(health.CatchingUp) && !finding.Detour.In(st.Findings):
 		body = healthBody{Status: "catching up", Behind: st.Behind}
 	case v.Has(health.Draining):
 		body = healthBody{Status: "draining"}
-	case detourtext.Is(st.Starting): // its Raft server has no leader
+	case finding.Detour.In(st.Findings): // its Raft server has no leader
 		body = healthBody{Status: "not ready", Reason: reasons.Name(api.Reason_REASON_NO_LEADER), Detail: st.Starting}
 	default:
 		body = healthBody{Status: "starting", Detail: st.Starting}

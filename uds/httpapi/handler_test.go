@@ -16,8 +16,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/internal/detourtext"
 )
 
 var heldLock = &api.PlainLock{
@@ -195,7 +195,8 @@ func TestOtherPaths(t *testing.T) {
 	if w.Code != http.StatusServiceUnavailable || strings.TrimSpace(w.Body.String()) != `{"status":"catching up","behind":4711}` {
 		t.Errorf("a voter that catches up: %d %s", w.Code, w.Body)
 	}
-	own.Draining, own.Starting = false, detourtext.Reason("n1", "n1:7950")
+	own.Draining, own.Starting = false, "no direct path to the leader n1 at n1:7950"
+	own.Findings = finding.List{{Code: finding.Detour.Code}}
 	onDetour := `{"status":"not ready","reason":"NO_LEADER","detail":"no direct path to the leader n1 at n1:7950"}`
 	if w := ask(c, http.MethodGet, "/readyz", "", nil); w.Code != http.StatusServiceUnavailable || strings.TrimSpace(w.Body.String()) != onDetour {
 		t.Errorf("a voter on a detour: %d %s", w.Code, w.Body)

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/internal/detourtext"
 )
 
 // agents returns living voters, followed by dead ones.
@@ -37,7 +36,7 @@ func TestHeadline(t *testing.T) {
 		{"too few", &api.StatusResponse{QuorumSize: 2, VotersWanted: 5, Nodes: agents(3, 0)}, Degraded, "Only 3 of 5 voters.", "One more voter may fail."},
 		{"catching up", &api.StatusResponse{QuorumSize: 2, Behind: 9, Nodes: agents(3, 0)}, Degraded, "This voter catches up, and lacks 9 of the log's entries.", "Locks work."},
 		{"starting", &api.StatusResponse{QuorumSize: 2, Starting: "waiting for c", Nodes: agents(3, 0)}, Degraded, "Waiting for c; stop no other host.", "Locks work. raftlock"},
-		{"on a detour", &api.StatusResponse{QuorumSize: 2, Starting: detourtext.Reason("a", "a:1"), Behind: 9, Nodes: agents(2, 1)},
+		{"on a detour", &api.StatusResponse{QuorumSize: 2, Starting: "no direct path to the leader a at a:1", Behind: 9, Nodes: agents(2, 1)},
 			Degraded, "No direct path to the leader a at a:1; stop no other host.", "Locks work. raftlock"},
 		{"full", &api.StatusResponse{QuorumSize: 2, StateBytes: 5, StateMaxBytes: new(uint64(5)), Nodes: agents(3, 0)}, Down, down, "release locks"},
 		{"no room at all", &api.StatusResponse{QuorumSize: 2, StateBytes: 5, StateMaxBytes: new(uint64(0)), Nodes: agents(3, 0)}, Down, down, "refused; free disk space"},
