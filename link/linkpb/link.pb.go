@@ -1847,7 +1847,9 @@ type Propose struct {
 	ByToken bool `protobuf:"varint,7,opt,name=by_token,json=byToken,proto3" json:"by_token,omitempty"`
 	// For such a release: since proves nothing, so it must be refused unless the token is enough. It needs
 	// version 2 of this protocol.
-	Unsure        bool `protobuf:"varint,8,opt,name=unsure,proto3" json:"unsure,omitempty"`
+	Unsure bool `protobuf:"varint,8,opt,name=unsure,proto3" json:"unsure,omitempty"`
+	// For a plain release: the holder's process has exited. From cluster version 5, the leader logs the command as plain_exit.
+	Exited        bool `protobuf:"varint,9,opt,name=exited,proto3" json:"exited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1934,6 +1936,13 @@ func (x *Propose) GetByToken() bool {
 func (x *Propose) GetUnsure() bool {
 	if x != nil {
 		return x.Unsure
+	}
+	return false
+}
+
+func (x *Propose) GetExited() bool {
+	if x != nil {
+		return x.Exited
 	}
 	return false
 }
@@ -6550,7 +6559,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\rTenantProblem\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
-	"\x05fault\x18\x03 \x01(\bR\x05fault\"\x8d\x02\n" +
+	"\x05fault\x18\x03 \x01(\bR\x05fault\"\xa5\x02\n" +
 	"\aPropose\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.raftlock.command.v1.CommandR\acommand\x12-\n" +
@@ -6560,7 +6569,8 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\n" +
 	"acquire_id\x18\x06 \x01(\fR\tacquireId\x12\x19\n" +
 	"\bby_token\x18\a \x01(\bR\abyToken\x12\x16\n" +
-	"\x06unsure\x18\b \x01(\bR\x06unsureB\b\n" +
+	"\x06unsure\x18\b \x01(\bR\x06unsure\x12\x16\n" +
+	"\x06exited\x18\t \x01(\bR\x06exitedB\b\n" +
 	"\x06_since\"I\n" +
 	"\x05Trace\x12 \n" +
 	"\vtraceparent\x18\x01 \x01(\tR\vtraceparent\x12\x1e\n" +

@@ -270,9 +270,12 @@ type RecoverResponse struct {
 	LocksHeld uint64 `protobuf:"varint,11,opt,name=locks_held,json=locksHeld,proto3" json:"locks_held,omitempty"`
 	// All tokens of the new cluster are above this number. It is at least the request's above, also
 	// in a dry run.
-	TokensAbove   uint64 `protobuf:"varint,12,opt,name=tokens_above,json=tokensAbove,proto3" json:"tokens_above,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TokensAbove uint64 `protobuf:"varint,12,opt,name=tokens_above,json=tokensAbove,proto3" json:"tokens_above,omitempty"`
+	// In a dry run: the longest leases that make the wait longer than usual, and how many more there are.
+	LongLeases     []*LongLease `protobuf:"bytes,13,rep,name=long_leases,json=longLeases,proto3" json:"long_leases,omitempty"`
+	MoreLongLeases uint64       `protobuf:"varint,14,opt,name=more_long_leases,json=moreLongLeases,proto3" json:"more_long_leases,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RecoverResponse) Reset() {
@@ -389,6 +392,91 @@ func (x *RecoverResponse) GetTokensAbove() uint64 {
 	return 0
 }
 
+func (x *RecoverResponse) GetLongLeases() []*LongLease {
+	if x != nil {
+		return x.LongLeases
+	}
+	return nil
+}
+
+func (x *RecoverResponse) GetMoreLongLeases() uint64 {
+	if x != nil {
+		return x.MoreLongLeases
+	}
+	return 0
+}
+
+// LongLease is a lease for whose end a recovery waits.
+type LongLease struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty if the owner holds nothing in this agent's copy of the state.
+	Lock string `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
+	// Empty if the lease is not in that copy. Then agent is the one that knows of it.
+	Owner         string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Agent         string `protobuf:"bytes,3,opt,name=agent,proto3" json:"agent,omitempty"`
+	TtlNanos      uint64 `protobuf:"varint,4,opt,name=ttl_nanos,json=ttlNanos,proto3" json:"ttl_nanos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LongLease) Reset() {
+	*x = LongLease{}
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LongLease) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LongLease) ProtoMessage() {}
+
+func (x *LongLease) ProtoReflect() protoreflect.Message {
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LongLease.ProtoReflect.Descriptor instead.
+func (*LongLease) Descriptor() ([]byte, []int) {
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *LongLease) GetLock() string {
+	if x != nil {
+		return x.Lock
+	}
+	return ""
+}
+
+func (x *LongLease) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *LongLease) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *LongLease) GetTtlNanos() uint64 {
+	if x != nil {
+		return x.TtlNanos
+	}
+	return 0
+}
+
 // Survivor is a reachable agent of a lost cluster.
 type Survivor struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -409,7 +497,7 @@ type Survivor struct {
 
 func (x *Survivor) Reset() {
 	*x = Survivor{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[4]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -421,7 +509,7 @@ func (x *Survivor) String() string {
 func (*Survivor) ProtoMessage() {}
 
 func (x *Survivor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[4]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -434,7 +522,7 @@ func (x *Survivor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Survivor.ProtoReflect.Descriptor instead.
 func (*Survivor) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{4}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Survivor) GetName() string {
@@ -489,7 +577,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[5]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -501,7 +589,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[5]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -514,7 +602,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{5}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FollowRequest) GetClusterId() string {
@@ -533,7 +621,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[6]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -545,7 +633,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[6]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -558,7 +646,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{6}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *FollowResponse) GetClusterId() string {
@@ -580,7 +668,7 @@ type DisownRequest struct {
 
 func (x *DisownRequest) Reset() {
 	*x = DisownRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[7]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -592,7 +680,7 @@ func (x *DisownRequest) String() string {
 func (*DisownRequest) ProtoMessage() {}
 
 func (x *DisownRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[7]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -605,7 +693,7 @@ func (x *DisownRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisownRequest.ProtoReflect.Descriptor instead.
 func (*DisownRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DisownRequest) GetLook() bool {
@@ -634,7 +722,7 @@ type DisownResponse struct {
 
 func (x *DisownResponse) Reset() {
 	*x = DisownResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[8]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -646,7 +734,7 @@ func (x *DisownResponse) String() string {
 func (*DisownResponse) ProtoMessage() {}
 
 func (x *DisownResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[8]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -659,7 +747,7 @@ func (x *DisownResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisownResponse.ProtoReflect.Descriptor instead.
 func (*DisownResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DisownResponse) GetClusterId() string {
@@ -686,7 +774,7 @@ type SetVotersRequest struct {
 
 func (x *SetVotersRequest) Reset() {
 	*x = SetVotersRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[9]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -698,7 +786,7 @@ func (x *SetVotersRequest) String() string {
 func (*SetVotersRequest) ProtoMessage() {}
 
 func (x *SetVotersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[9]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -711,7 +799,7 @@ func (x *SetVotersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVotersRequest.ProtoReflect.Descriptor instead.
 func (*SetVotersRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SetVotersRequest) GetVoters() uint32 {
@@ -732,7 +820,7 @@ type SetVotersResponse struct {
 
 func (x *SetVotersResponse) Reset() {
 	*x = SetVotersResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[10]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -744,7 +832,7 @@ func (x *SetVotersResponse) String() string {
 func (*SetVotersResponse) ProtoMessage() {}
 
 func (x *SetVotersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[10]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -757,7 +845,7 @@ func (x *SetVotersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVotersResponse.ProtoReflect.Descriptor instead.
 func (*SetVotersResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SetVotersResponse) GetOutlook() []string {
@@ -777,7 +865,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[11]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -789,7 +877,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[11]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -802,7 +890,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RemoveServerRequest) GetName() string {
@@ -825,7 +913,7 @@ type RemoveServerResponse struct {
 
 func (x *RemoveServerResponse) Reset() {
 	*x = RemoveServerResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[12]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -837,7 +925,7 @@ func (x *RemoveServerResponse) String() string {
 func (*RemoveServerResponse) ProtoMessage() {}
 
 func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[12]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -850,7 +938,7 @@ func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RemoveServerResponse) GetServerId() string {
@@ -890,7 +978,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[13]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -902,7 +990,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[13]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -915,7 +1003,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DrainRequest) GetCancel() bool {
@@ -966,7 +1054,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[14]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -978,7 +1066,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[14]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -991,7 +1079,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DrainResponse) GetReady() bool {
@@ -1075,7 +1163,7 @@ type LocalHold struct {
 
 func (x *LocalHold) Reset() {
 	*x = LocalHold{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[15]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1087,7 +1175,7 @@ func (x *LocalHold) String() string {
 func (*LocalHold) ProtoMessage() {}
 
 func (x *LocalHold) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[15]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1100,7 +1188,7 @@ func (x *LocalHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalHold.ProtoReflect.Descriptor instead.
 func (*LocalHold) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LocalHold) GetLock() string {
@@ -1148,7 +1236,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[16]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1160,7 +1248,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[16]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1173,7 +1261,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TransferLeaderRequest) GetName() string {
@@ -1199,7 +1287,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[17]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1299,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[17]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1312,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TransferLeaderResponse) GetFrom() string {
@@ -1263,7 +1351,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[18]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1275,7 +1363,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[18]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1288,7 +1376,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 type FinishUpgradeResponse struct {
@@ -1304,7 +1392,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[19]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1316,7 +1404,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[19]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1329,7 +1417,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FinishUpgradeResponse) GetVersion() uint32 {
@@ -1363,7 +1451,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[20]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1375,7 +1463,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[20]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1388,7 +1476,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SaveSnapshotRequest) GetStale() bool {
@@ -1410,7 +1498,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[21]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1422,7 +1510,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[21]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1435,7 +1523,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SaveSnapshotResponse) GetSize() uint64 {
@@ -1469,7 +1557,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[22]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1481,7 +1569,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[22]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1494,7 +1582,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RestoreSnapshotRequest) GetLook() bool {
@@ -1547,7 +1635,7 @@ type ForceReleaseRequest struct {
 
 func (x *ForceReleaseRequest) Reset() {
 	*x = ForceReleaseRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[23]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1559,7 +1647,7 @@ func (x *ForceReleaseRequest) String() string {
 func (*ForceReleaseRequest) ProtoMessage() {}
 
 func (x *ForceReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[23]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1572,7 +1660,7 @@ func (x *ForceReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ForceReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ForceReleaseRequest) GetLock() string {
@@ -1627,7 +1715,7 @@ type AskReleaseRequest struct {
 
 func (x *AskReleaseRequest) Reset() {
 	*x = AskReleaseRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[24]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1639,7 +1727,7 @@ func (x *AskReleaseRequest) String() string {
 func (*AskReleaseRequest) ProtoMessage() {}
 
 func (x *AskReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[24]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1652,7 +1740,7 @@ func (x *AskReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReleaseRequest.ProtoReflect.Descriptor instead.
 func (*AskReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AskReleaseRequest) GetLock() string {
@@ -1679,7 +1767,7 @@ type AskReleaseResponse struct {
 
 func (x *AskReleaseResponse) Reset() {
 	*x = AskReleaseResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[25]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1691,7 +1779,7 @@ func (x *AskReleaseResponse) String() string {
 func (*AskReleaseResponse) ProtoMessage() {}
 
 func (x *AskReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[25]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1704,7 +1792,7 @@ func (x *AskReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReleaseResponse.ProtoReflect.Descriptor instead.
 func (*AskReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AskReleaseResponse) GetHeld() bool {
@@ -1734,7 +1822,7 @@ type ForceReleaseResponse struct {
 
 func (x *ForceReleaseResponse) Reset() {
 	*x = ForceReleaseResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[26]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1746,7 +1834,7 @@ func (x *ForceReleaseResponse) String() string {
 func (*ForceReleaseResponse) ProtoMessage() {}
 
 func (x *ForceReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[26]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1759,7 +1847,7 @@ func (x *ForceReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ForceReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ForceReleaseResponse) GetHeld() bool {
@@ -1824,7 +1912,7 @@ type FindHoldsRequest struct {
 
 func (x *FindHoldsRequest) Reset() {
 	*x = FindHoldsRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[27]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1836,7 +1924,7 @@ func (x *FindHoldsRequest) String() string {
 func (*FindHoldsRequest) ProtoMessage() {}
 
 func (x *FindHoldsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[27]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1849,7 +1937,7 @@ func (x *FindHoldsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindHoldsRequest.ProtoReflect.Descriptor instead.
 func (*FindHoldsRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FindHoldsRequest) GetPattern() string {
@@ -1906,7 +1994,7 @@ type FindHoldsResponse struct {
 
 func (x *FindHoldsResponse) Reset() {
 	*x = FindHoldsResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[28]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1918,7 +2006,7 @@ func (x *FindHoldsResponse) String() string {
 func (*FindHoldsResponse) ProtoMessage() {}
 
 func (x *FindHoldsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[28]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1931,7 +2019,7 @@ func (x *FindHoldsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindHoldsResponse.ProtoReflect.Descriptor instead.
 func (*FindHoldsResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FindHoldsResponse) GetHolds() []*MatchingHold {
@@ -1964,7 +2052,7 @@ type ForceReleaseHoldsRequest struct {
 
 func (x *ForceReleaseHoldsRequest) Reset() {
 	*x = ForceReleaseHoldsRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[29]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1976,7 +2064,7 @@ func (x *ForceReleaseHoldsRequest) String() string {
 func (*ForceReleaseHoldsRequest) ProtoMessage() {}
 
 func (x *ForceReleaseHoldsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[29]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1989,7 +2077,7 @@ func (x *ForceReleaseHoldsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseHoldsRequest.ProtoReflect.Descriptor instead.
 func (*ForceReleaseHoldsRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ForceReleaseHoldsRequest) GetHolds() []*MatchingHold {
@@ -2037,7 +2125,7 @@ type ForceReleaseHoldsResponse struct {
 
 func (x *ForceReleaseHoldsResponse) Reset() {
 	*x = ForceReleaseHoldsResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[30]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2049,7 +2137,7 @@ func (x *ForceReleaseHoldsResponse) String() string {
 func (*ForceReleaseHoldsResponse) ProtoMessage() {}
 
 func (x *ForceReleaseHoldsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[30]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2062,7 +2150,7 @@ func (x *ForceReleaseHoldsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceReleaseHoldsResponse.ProtoReflect.Descriptor instead.
 func (*ForceReleaseHoldsResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ForceReleaseHoldsResponse) GetHolds() []*MatchingHold {
@@ -2090,7 +2178,7 @@ type MatchingHold struct {
 
 func (x *MatchingHold) Reset() {
 	*x = MatchingHold{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[31]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2102,7 +2190,7 @@ func (x *MatchingHold) String() string {
 func (*MatchingHold) ProtoMessage() {}
 
 func (x *MatchingHold) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[31]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2115,7 +2203,7 @@ func (x *MatchingHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MatchingHold.ProtoReflect.Descriptor instead.
 func (*MatchingHold) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *MatchingHold) GetLock() string {
@@ -2177,7 +2265,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[32]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2189,7 +2277,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[32]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2202,7 +2290,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *InitRequest) GetLook() bool {
@@ -2227,7 +2315,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[33]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2239,7 +2327,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[33]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2252,7 +2340,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *InitResponse) GetVoters() []string {
@@ -2294,7 +2382,7 @@ type ForgetFounderRequest struct {
 
 func (x *ForgetFounderRequest) Reset() {
 	*x = ForgetFounderRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[34]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2306,7 +2394,7 @@ func (x *ForgetFounderRequest) String() string {
 func (*ForgetFounderRequest) ProtoMessage() {}
 
 func (x *ForgetFounderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[34]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2319,7 +2407,7 @@ func (x *ForgetFounderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetFounderRequest.ProtoReflect.Descriptor instead.
 func (*ForgetFounderRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ForgetFounderRequest) GetClusterId() string {
@@ -2337,7 +2425,7 @@ type ForgetFounderResponse struct {
 
 func (x *ForgetFounderResponse) Reset() {
 	*x = ForgetFounderResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[35]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2349,7 +2437,7 @@ func (x *ForgetFounderResponse) String() string {
 func (*ForgetFounderResponse) ProtoMessage() {}
 
 func (x *ForgetFounderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[35]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2362,7 +2450,7 @@ func (x *ForgetFounderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetFounderResponse.ProtoReflect.Descriptor instead.
 func (*ForgetFounderResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 type ListTenantSidecarsRequest struct {
@@ -2374,7 +2462,7 @@ type ListTenantSidecarsRequest struct {
 
 func (x *ListTenantSidecarsRequest) Reset() {
 	*x = ListTenantSidecarsRequest{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[36]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2386,7 +2474,7 @@ func (x *ListTenantSidecarsRequest) String() string {
 func (*ListTenantSidecarsRequest) ProtoMessage() {}
 
 func (x *ListTenantSidecarsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[36]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2399,7 +2487,7 @@ func (x *ListTenantSidecarsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTenantSidecarsRequest.ProtoReflect.Descriptor instead.
 func (*ListTenantSidecarsRequest) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListTenantSidecarsRequest) GetTenant() string {
@@ -2418,7 +2506,7 @@ type ListTenantSidecarsResponse struct {
 
 func (x *ListTenantSidecarsResponse) Reset() {
 	*x = ListTenantSidecarsResponse{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[37]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2430,7 +2518,7 @@ func (x *ListTenantSidecarsResponse) String() string {
 func (*ListTenantSidecarsResponse) ProtoMessage() {}
 
 func (x *ListTenantSidecarsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[37]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2443,7 +2531,7 @@ func (x *ListTenantSidecarsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTenantSidecarsResponse.ProtoReflect.Descriptor instead.
 func (*ListTenantSidecarsResponse) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListTenantSidecarsResponse) GetSidecars() []*TenantSidecar {
@@ -2470,7 +2558,7 @@ type TenantSidecar struct {
 
 func (x *TenantSidecar) Reset() {
 	*x = TenantSidecar{}
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[38]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2482,7 +2570,7 @@ func (x *TenantSidecar) String() string {
 func (*TenantSidecar) ProtoMessage() {}
 
 func (x *TenantSidecar) ProtoReflect() protoreflect.Message {
-	mi := &file_api_raftlock_v1_admin_proto_msgTypes[38]
+	mi := &file_api_raftlock_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2495,7 +2583,7 @@ func (x *TenantSidecar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantSidecar.ProtoReflect.Descriptor instead.
 func (*TenantSidecar) Descriptor() ([]byte, []int) {
-	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_api_raftlock_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TenantSidecar) GetName() string {
@@ -2554,7 +2642,7 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	"\x04look\x18\x01 \x01(\bR\x04look\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\bR\x03now\x12\x14\n" +
 	"\x05empty\x18\x03 \x01(\bR\x05empty\x12\x14\n" +
-	"\x05above\x18\x04 \x01(\x04R\x05above\"\x80\x04\n" +
+	"\x05above\x18\x04 \x01(\x04R\x05above\"\xe3\x04\n" +
 	"\x0fRecoverResponse\x12\x18\n" +
 	"\arefusal\x18\x01 \x01(\tR\arefusal\x123\n" +
 	"\tsurvivors\x18\x02 \x03(\v2\x15.raftlock.v1.SurvivorR\tsurvivors\x12\x18\n" +
@@ -2572,10 +2660,18 @@ const file_api_raftlock_v1_admin_proto_rawDesc = "" +
 	" \x01(\bR\x06leader\x12\x1d\n" +
 	"\n" +
 	"locks_held\x18\v \x01(\x04R\tlocksHeld\x12!\n" +
-	"\ftokens_above\x18\f \x01(\x04R\vtokensAbove\x1a=\n" +
+	"\ftokens_above\x18\f \x01(\x04R\vtokensAbove\x127\n" +
+	"\vlong_leases\x18\r \x03(\v2\x16.raftlock.v1.LongLeaseR\n" +
+	"longLeases\x12(\n" +
+	"\x10more_long_leases\x18\x0e \x01(\x04R\x0emoreLongLeases\x1a=\n" +
 	"\x0fLeftBehindEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x94\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"h\n" +
+	"\tLongLease\x12\x12\n" +
+	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
+	"\x05agent\x18\x03 \x01(\tR\x05agent\x12\x1b\n" +
+	"\tttl_nanos\x18\x04 \x01(\x04R\bttlNanos\"\x94\x01\n" +
 	"\bSurvivor\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05voter\x18\x02 \x01(\bR\x05voter\x12\x12\n" +
@@ -2750,97 +2846,99 @@ func file_api_raftlock_v1_admin_proto_rawDescGZIP() []byte {
 	return file_api_raftlock_v1_admin_proto_rawDescData
 }
 
-var file_api_raftlock_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_api_raftlock_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_api_raftlock_v1_admin_proto_goTypes = []any{
 	(*MayRequest)(nil),                 // 0: raftlock.v1.MayRequest
 	(*MayResponse)(nil),                // 1: raftlock.v1.MayResponse
 	(*RecoverRequest)(nil),             // 2: raftlock.v1.RecoverRequest
 	(*RecoverResponse)(nil),            // 3: raftlock.v1.RecoverResponse
-	(*Survivor)(nil),                   // 4: raftlock.v1.Survivor
-	(*FollowRequest)(nil),              // 5: raftlock.v1.FollowRequest
-	(*FollowResponse)(nil),             // 6: raftlock.v1.FollowResponse
-	(*DisownRequest)(nil),              // 7: raftlock.v1.DisownRequest
-	(*DisownResponse)(nil),             // 8: raftlock.v1.DisownResponse
-	(*SetVotersRequest)(nil),           // 9: raftlock.v1.SetVotersRequest
-	(*SetVotersResponse)(nil),          // 10: raftlock.v1.SetVotersResponse
-	(*RemoveServerRequest)(nil),        // 11: raftlock.v1.RemoveServerRequest
-	(*RemoveServerResponse)(nil),       // 12: raftlock.v1.RemoveServerResponse
-	(*DrainRequest)(nil),               // 13: raftlock.v1.DrainRequest
-	(*DrainResponse)(nil),              // 14: raftlock.v1.DrainResponse
-	(*LocalHold)(nil),                  // 15: raftlock.v1.LocalHold
-	(*TransferLeaderRequest)(nil),      // 16: raftlock.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),     // 17: raftlock.v1.TransferLeaderResponse
-	(*FinishUpgradeRequest)(nil),       // 18: raftlock.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),      // 19: raftlock.v1.FinishUpgradeResponse
-	(*SaveSnapshotRequest)(nil),        // 20: raftlock.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),       // 21: raftlock.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),     // 22: raftlock.v1.RestoreSnapshotRequest
-	(*ForceReleaseRequest)(nil),        // 23: raftlock.v1.ForceReleaseRequest
-	(*AskReleaseRequest)(nil),          // 24: raftlock.v1.AskReleaseRequest
-	(*AskReleaseResponse)(nil),         // 25: raftlock.v1.AskReleaseResponse
-	(*ForceReleaseResponse)(nil),       // 26: raftlock.v1.ForceReleaseResponse
-	(*FindHoldsRequest)(nil),           // 27: raftlock.v1.FindHoldsRequest
-	(*FindHoldsResponse)(nil),          // 28: raftlock.v1.FindHoldsResponse
-	(*ForceReleaseHoldsRequest)(nil),   // 29: raftlock.v1.ForceReleaseHoldsRequest
-	(*ForceReleaseHoldsResponse)(nil),  // 30: raftlock.v1.ForceReleaseHoldsResponse
-	(*MatchingHold)(nil),               // 31: raftlock.v1.MatchingHold
-	(*InitRequest)(nil),                // 32: raftlock.v1.InitRequest
-	(*InitResponse)(nil),               // 33: raftlock.v1.InitResponse
-	(*ForgetFounderRequest)(nil),       // 34: raftlock.v1.ForgetFounderRequest
-	(*ForgetFounderResponse)(nil),      // 35: raftlock.v1.ForgetFounderResponse
-	(*ListTenantSidecarsRequest)(nil),  // 36: raftlock.v1.ListTenantSidecarsRequest
-	(*ListTenantSidecarsResponse)(nil), // 37: raftlock.v1.ListTenantSidecarsResponse
-	(*TenantSidecar)(nil),              // 38: raftlock.v1.TenantSidecar
-	nil,                                // 39: raftlock.v1.RecoverResponse.LeftBehindEntry
+	(*LongLease)(nil),                  // 4: raftlock.v1.LongLease
+	(*Survivor)(nil),                   // 5: raftlock.v1.Survivor
+	(*FollowRequest)(nil),              // 6: raftlock.v1.FollowRequest
+	(*FollowResponse)(nil),             // 7: raftlock.v1.FollowResponse
+	(*DisownRequest)(nil),              // 8: raftlock.v1.DisownRequest
+	(*DisownResponse)(nil),             // 9: raftlock.v1.DisownResponse
+	(*SetVotersRequest)(nil),           // 10: raftlock.v1.SetVotersRequest
+	(*SetVotersResponse)(nil),          // 11: raftlock.v1.SetVotersResponse
+	(*RemoveServerRequest)(nil),        // 12: raftlock.v1.RemoveServerRequest
+	(*RemoveServerResponse)(nil),       // 13: raftlock.v1.RemoveServerResponse
+	(*DrainRequest)(nil),               // 14: raftlock.v1.DrainRequest
+	(*DrainResponse)(nil),              // 15: raftlock.v1.DrainResponse
+	(*LocalHold)(nil),                  // 16: raftlock.v1.LocalHold
+	(*TransferLeaderRequest)(nil),      // 17: raftlock.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),     // 18: raftlock.v1.TransferLeaderResponse
+	(*FinishUpgradeRequest)(nil),       // 19: raftlock.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),      // 20: raftlock.v1.FinishUpgradeResponse
+	(*SaveSnapshotRequest)(nil),        // 21: raftlock.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),       // 22: raftlock.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),     // 23: raftlock.v1.RestoreSnapshotRequest
+	(*ForceReleaseRequest)(nil),        // 24: raftlock.v1.ForceReleaseRequest
+	(*AskReleaseRequest)(nil),          // 25: raftlock.v1.AskReleaseRequest
+	(*AskReleaseResponse)(nil),         // 26: raftlock.v1.AskReleaseResponse
+	(*ForceReleaseResponse)(nil),       // 27: raftlock.v1.ForceReleaseResponse
+	(*FindHoldsRequest)(nil),           // 28: raftlock.v1.FindHoldsRequest
+	(*FindHoldsResponse)(nil),          // 29: raftlock.v1.FindHoldsResponse
+	(*ForceReleaseHoldsRequest)(nil),   // 30: raftlock.v1.ForceReleaseHoldsRequest
+	(*ForceReleaseHoldsResponse)(nil),  // 31: raftlock.v1.ForceReleaseHoldsResponse
+	(*MatchingHold)(nil),               // 32: raftlock.v1.MatchingHold
+	(*InitRequest)(nil),                // 33: raftlock.v1.InitRequest
+	(*InitResponse)(nil),               // 34: raftlock.v1.InitResponse
+	(*ForgetFounderRequest)(nil),       // 35: raftlock.v1.ForgetFounderRequest
+	(*ForgetFounderResponse)(nil),      // 36: raftlock.v1.ForgetFounderResponse
+	(*ListTenantSidecarsRequest)(nil),  // 37: raftlock.v1.ListTenantSidecarsRequest
+	(*ListTenantSidecarsResponse)(nil), // 38: raftlock.v1.ListTenantSidecarsResponse
+	(*TenantSidecar)(nil),              // 39: raftlock.v1.TenantSidecar
+	nil,                                // 40: raftlock.v1.RecoverResponse.LeftBehindEntry
 }
 var file_api_raftlock_v1_admin_proto_depIdxs = []int32{
-	4,  // 0: raftlock.v1.RecoverResponse.survivors:type_name -> raftlock.v1.Survivor
-	39, // 1: raftlock.v1.RecoverResponse.left_behind:type_name -> raftlock.v1.RecoverResponse.LeftBehindEntry
-	15, // 2: raftlock.v1.DrainResponse.held:type_name -> raftlock.v1.LocalHold
-	31, // 3: raftlock.v1.FindHoldsResponse.holds:type_name -> raftlock.v1.MatchingHold
-	31, // 4: raftlock.v1.ForceReleaseHoldsRequest.holds:type_name -> raftlock.v1.MatchingHold
-	27, // 5: raftlock.v1.ForceReleaseHoldsRequest.filters:type_name -> raftlock.v1.FindHoldsRequest
-	31, // 6: raftlock.v1.ForceReleaseHoldsResponse.holds:type_name -> raftlock.v1.MatchingHold
-	38, // 7: raftlock.v1.ListTenantSidecarsResponse.sidecars:type_name -> raftlock.v1.TenantSidecar
-	23, // 8: raftlock.v1.Admin.ForceRelease:input_type -> raftlock.v1.ForceReleaseRequest
-	27, // 9: raftlock.v1.Admin.FindHolds:input_type -> raftlock.v1.FindHoldsRequest
-	29, // 10: raftlock.v1.Admin.ForceReleaseHolds:input_type -> raftlock.v1.ForceReleaseHoldsRequest
-	0,  // 11: raftlock.v1.Admin.May:input_type -> raftlock.v1.MayRequest
-	34, // 12: raftlock.v1.Admin.ForgetFounder:input_type -> raftlock.v1.ForgetFounderRequest
-	9,  // 13: raftlock.v1.Admin.SetVoters:input_type -> raftlock.v1.SetVotersRequest
-	11, // 14: raftlock.v1.Admin.RemoveServer:input_type -> raftlock.v1.RemoveServerRequest
-	13, // 15: raftlock.v1.Admin.Drain:input_type -> raftlock.v1.DrainRequest
-	16, // 16: raftlock.v1.Admin.TransferLeader:input_type -> raftlock.v1.TransferLeaderRequest
-	18, // 17: raftlock.v1.Admin.FinishUpgrade:input_type -> raftlock.v1.FinishUpgradeRequest
-	20, // 18: raftlock.v1.Admin.SaveSnapshot:input_type -> raftlock.v1.SaveSnapshotRequest
-	22, // 19: raftlock.v1.Admin.RestoreSnapshot:input_type -> raftlock.v1.RestoreSnapshotRequest
-	2,  // 20: raftlock.v1.Admin.Recover:input_type -> raftlock.v1.RecoverRequest
-	5,  // 21: raftlock.v1.Admin.Follow:input_type -> raftlock.v1.FollowRequest
-	7,  // 22: raftlock.v1.Admin.Disown:input_type -> raftlock.v1.DisownRequest
-	36, // 23: raftlock.v1.Admin.ListTenantSidecars:input_type -> raftlock.v1.ListTenantSidecarsRequest
-	32, // 24: raftlock.v1.Founding.Init:input_type -> raftlock.v1.InitRequest
-	26, // 25: raftlock.v1.Admin.ForceRelease:output_type -> raftlock.v1.ForceReleaseResponse
-	28, // 26: raftlock.v1.Admin.FindHolds:output_type -> raftlock.v1.FindHoldsResponse
-	30, // 27: raftlock.v1.Admin.ForceReleaseHolds:output_type -> raftlock.v1.ForceReleaseHoldsResponse
-	1,  // 28: raftlock.v1.Admin.May:output_type -> raftlock.v1.MayResponse
-	35, // 29: raftlock.v1.Admin.ForgetFounder:output_type -> raftlock.v1.ForgetFounderResponse
-	10, // 30: raftlock.v1.Admin.SetVoters:output_type -> raftlock.v1.SetVotersResponse
-	12, // 31: raftlock.v1.Admin.RemoveServer:output_type -> raftlock.v1.RemoveServerResponse
-	14, // 32: raftlock.v1.Admin.Drain:output_type -> raftlock.v1.DrainResponse
-	17, // 33: raftlock.v1.Admin.TransferLeader:output_type -> raftlock.v1.TransferLeaderResponse
-	19, // 34: raftlock.v1.Admin.FinishUpgrade:output_type -> raftlock.v1.FinishUpgradeResponse
-	21, // 35: raftlock.v1.Admin.SaveSnapshot:output_type -> raftlock.v1.SaveSnapshotResponse
-	3,  // 36: raftlock.v1.Admin.RestoreSnapshot:output_type -> raftlock.v1.RecoverResponse
-	3,  // 37: raftlock.v1.Admin.Recover:output_type -> raftlock.v1.RecoverResponse
-	6,  // 38: raftlock.v1.Admin.Follow:output_type -> raftlock.v1.FollowResponse
-	8,  // 39: raftlock.v1.Admin.Disown:output_type -> raftlock.v1.DisownResponse
-	37, // 40: raftlock.v1.Admin.ListTenantSidecars:output_type -> raftlock.v1.ListTenantSidecarsResponse
-	33, // 41: raftlock.v1.Founding.Init:output_type -> raftlock.v1.InitResponse
-	25, // [25:42] is the sub-list for method output_type
-	8,  // [8:25] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	5,  // 0: raftlock.v1.RecoverResponse.survivors:type_name -> raftlock.v1.Survivor
+	40, // 1: raftlock.v1.RecoverResponse.left_behind:type_name -> raftlock.v1.RecoverResponse.LeftBehindEntry
+	4,  // 2: raftlock.v1.RecoverResponse.long_leases:type_name -> raftlock.v1.LongLease
+	16, // 3: raftlock.v1.DrainResponse.held:type_name -> raftlock.v1.LocalHold
+	32, // 4: raftlock.v1.FindHoldsResponse.holds:type_name -> raftlock.v1.MatchingHold
+	32, // 5: raftlock.v1.ForceReleaseHoldsRequest.holds:type_name -> raftlock.v1.MatchingHold
+	28, // 6: raftlock.v1.ForceReleaseHoldsRequest.filters:type_name -> raftlock.v1.FindHoldsRequest
+	32, // 7: raftlock.v1.ForceReleaseHoldsResponse.holds:type_name -> raftlock.v1.MatchingHold
+	39, // 8: raftlock.v1.ListTenantSidecarsResponse.sidecars:type_name -> raftlock.v1.TenantSidecar
+	24, // 9: raftlock.v1.Admin.ForceRelease:input_type -> raftlock.v1.ForceReleaseRequest
+	28, // 10: raftlock.v1.Admin.FindHolds:input_type -> raftlock.v1.FindHoldsRequest
+	30, // 11: raftlock.v1.Admin.ForceReleaseHolds:input_type -> raftlock.v1.ForceReleaseHoldsRequest
+	0,  // 12: raftlock.v1.Admin.May:input_type -> raftlock.v1.MayRequest
+	35, // 13: raftlock.v1.Admin.ForgetFounder:input_type -> raftlock.v1.ForgetFounderRequest
+	10, // 14: raftlock.v1.Admin.SetVoters:input_type -> raftlock.v1.SetVotersRequest
+	12, // 15: raftlock.v1.Admin.RemoveServer:input_type -> raftlock.v1.RemoveServerRequest
+	14, // 16: raftlock.v1.Admin.Drain:input_type -> raftlock.v1.DrainRequest
+	17, // 17: raftlock.v1.Admin.TransferLeader:input_type -> raftlock.v1.TransferLeaderRequest
+	19, // 18: raftlock.v1.Admin.FinishUpgrade:input_type -> raftlock.v1.FinishUpgradeRequest
+	21, // 19: raftlock.v1.Admin.SaveSnapshot:input_type -> raftlock.v1.SaveSnapshotRequest
+	23, // 20: raftlock.v1.Admin.RestoreSnapshot:input_type -> raftlock.v1.RestoreSnapshotRequest
+	2,  // 21: raftlock.v1.Admin.Recover:input_type -> raftlock.v1.RecoverRequest
+	6,  // 22: raftlock.v1.Admin.Follow:input_type -> raftlock.v1.FollowRequest
+	8,  // 23: raftlock.v1.Admin.Disown:input_type -> raftlock.v1.DisownRequest
+	37, // 24: raftlock.v1.Admin.ListTenantSidecars:input_type -> raftlock.v1.ListTenantSidecarsRequest
+	33, // 25: raftlock.v1.Founding.Init:input_type -> raftlock.v1.InitRequest
+	27, // 26: raftlock.v1.Admin.ForceRelease:output_type -> raftlock.v1.ForceReleaseResponse
+	29, // 27: raftlock.v1.Admin.FindHolds:output_type -> raftlock.v1.FindHoldsResponse
+	31, // 28: raftlock.v1.Admin.ForceReleaseHolds:output_type -> raftlock.v1.ForceReleaseHoldsResponse
+	1,  // 29: raftlock.v1.Admin.May:output_type -> raftlock.v1.MayResponse
+	36, // 30: raftlock.v1.Admin.ForgetFounder:output_type -> raftlock.v1.ForgetFounderResponse
+	11, // 31: raftlock.v1.Admin.SetVoters:output_type -> raftlock.v1.SetVotersResponse
+	13, // 32: raftlock.v1.Admin.RemoveServer:output_type -> raftlock.v1.RemoveServerResponse
+	15, // 33: raftlock.v1.Admin.Drain:output_type -> raftlock.v1.DrainResponse
+	18, // 34: raftlock.v1.Admin.TransferLeader:output_type -> raftlock.v1.TransferLeaderResponse
+	20, // 35: raftlock.v1.Admin.FinishUpgrade:output_type -> raftlock.v1.FinishUpgradeResponse
+	22, // 36: raftlock.v1.Admin.SaveSnapshot:output_type -> raftlock.v1.SaveSnapshotResponse
+	3,  // 37: raftlock.v1.Admin.RestoreSnapshot:output_type -> raftlock.v1.RecoverResponse
+	3,  // 38: raftlock.v1.Admin.Recover:output_type -> raftlock.v1.RecoverResponse
+	7,  // 39: raftlock.v1.Admin.Follow:output_type -> raftlock.v1.FollowResponse
+	9,  // 40: raftlock.v1.Admin.Disown:output_type -> raftlock.v1.DisownResponse
+	38, // 41: raftlock.v1.Admin.ListTenantSidecars:output_type -> raftlock.v1.ListTenantSidecarsResponse
+	34, // 42: raftlock.v1.Founding.Init:output_type -> raftlock.v1.InitResponse
+	26, // [26:43] is the sub-list for method output_type
+	9,  // [9:26] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_api_raftlock_v1_admin_proto_init() }
@@ -2854,7 +2952,7 @@ func file_api_raftlock_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_raftlock_v1_admin_proto_rawDesc), len(file_api_raftlock_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -350,7 +350,10 @@ type ReleaseRequest struct {
 	// May be empty if there is a token, unless the lock is shared.
 	Owner string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	// 0: the owner's current grant.
-	Token         uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	Token uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	// The lock was held for another process, which has exited. From cluster version 5, watches and the
+	// history then show SESSION_ENDED instead of RELEASED.
+	Exited        bool `protobuf:"varint,4,opt,name=exited,proto3" json:"exited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -404,6 +407,13 @@ func (x *ReleaseRequest) GetToken() uint64 {
 		return x.Token
 	}
 	return 0
+}
+
+func (x *ReleaseRequest) GetExited() bool {
+	if x != nil {
+		return x.Exited
+	}
+	return false
 }
 
 type ReleaseResponse struct {
@@ -590,11 +600,12 @@ const file_api_raftlock_v1_plain_proto_rawDesc = "" +
 	"\n" +
 	"_ttl_nanos\";\n" +
 	"\rRenewResponse\x12*\n" +
-	"\x04lock\x18\x01 \x01(\v2\x16.raftlock.v1.PlainLockR\x04lock\"P\n" +
+	"\x04lock\x18\x01 \x01(\v2\x16.raftlock.v1.PlainLockR\x04lock\"h\n" +
 	"\x0eReleaseRequest\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
-	"\x05token\x18\x03 \x01(\x04R\x05token\"=\n" +
+	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x16\n" +
+	"\x06exited\x18\x04 \x01(\bR\x06exited\"=\n" +
 	"\x0fReleaseResponse\x12*\n" +
 	"\x04lock\x18\x01 \x01(\v2\x16.raftlock.v1.PlainLockR\x04lock\"\xfc\x01\n" +
 	"\tPlainLock\x12\x12\n" +

@@ -140,17 +140,25 @@ const (
 	Cause_CAUSE_UNSPECIFIED Cause = 0
 	// With QUEUE_FULL: this host's agent is being drained, and accepts no new locks.
 	Cause_CAUSE_DRAINED Cause = 1
+	// From Init: this agent has a cluster, or sees one.
+	Cause_CAUSE_CLUSTER_EXISTS Cause = 10
+	// From Init: this agent is no first voter, or an agent's setting is wrong.
+	Cause_CAUSE_WRONG_SETTINGS Cause = 11
 )
 
 // Enum value maps for Cause.
 var (
 	Cause_name = map[int32]string{
-		0: "CAUSE_UNSPECIFIED",
-		1: "CAUSE_DRAINED",
+		0:  "CAUSE_UNSPECIFIED",
+		1:  "CAUSE_DRAINED",
+		10: "CAUSE_CLUSTER_EXISTS",
+		11: "CAUSE_WRONG_SETTINGS",
 	}
 	Cause_value = map[string]int32{
-		"CAUSE_UNSPECIFIED": 0,
-		"CAUSE_DRAINED":     1,
+		"CAUSE_UNSPECIFIED":    0,
+		"CAUSE_DRAINED":        1,
+		"CAUSE_CLUSTER_EXISTS": 10,
+		"CAUSE_WRONG_SETTINGS": 11,
 	}
 )
 
@@ -2904,10 +2912,13 @@ const file_api_raftlock_v1_session_proto_rawDesc = "" +
 	"\x14HOLD_END_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11HOLD_END_RELEASED\x10\x01\x12\x18\n" +
 	"\x14HOLD_END_NOT_RENEWED\x10\x02\x12\x19\n" +
-	"\x15HOLD_END_MAXIMUM_TIME\x10\x03*1\n" +
+	"\x15HOLD_END_MAXIMUM_TIME\x10\x03*e\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x11\n" +
-	"\rCAUSE_DRAINED\x10\x01*\x9a\x04\n" +
+	"\rCAUSE_DRAINED\x10\x01\x12\x18\n" +
+	"\x14CAUSE_CLUSTER_EXISTS\x10\n" +
+	"\x12\x18\n" +
+	"\x14CAUSE_WRONG_SETTINGS\x10\v*\x9a\x04\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tREASON_OK\x10\x01\x12\x0f\n" +

@@ -223,6 +223,18 @@ class LocalHold(_message.Message):
     token: int
     def __init__(self, lock: _Optional[str] = ..., token: _Optional[int] = ..., owner: _Optional[str] = ..., pid: _Optional[int] = ..., revoked: bool = ...) -> None: ...
 
+class LongLease(_message.Message):
+    __slots__ = ["agent", "lock", "owner", "ttl_nanos"]
+    AGENT_FIELD_NUMBER: _ClassVar[int]
+    LOCK_FIELD_NUMBER: _ClassVar[int]
+    OWNER_FIELD_NUMBER: _ClassVar[int]
+    TTL_NANOS_FIELD_NUMBER: _ClassVar[int]
+    agent: str
+    lock: str
+    owner: str
+    ttl_nanos: int
+    def __init__(self, lock: _Optional[str] = ..., owner: _Optional[str] = ..., agent: _Optional[str] = ..., ttl_nanos: _Optional[int] = ...) -> None: ...
+
 class MatchingHold(_message.Message):
     __slots__ = ["kept", "lock", "owner", "plain", "sharer", "token", "user"]
     KEPT_FIELD_NUMBER: _ClassVar[int]
@@ -280,7 +292,7 @@ class RecoverRequest(_message.Message):
     def __init__(self, look: bool = ..., now: bool = ..., empty: bool = ..., above: _Optional[int] = ...) -> None: ...
 
 class RecoverResponse(_message.Message):
-    __slots__ = ["belongs_to", "cluster_id", "followers", "leader", "lease_left_nanos", "left_behind", "locks_held", "missing", "refusal", "survivors", "tokens_above", "voters"]
+    __slots__ = ["belongs_to", "cluster_id", "followers", "leader", "lease_left_nanos", "left_behind", "locks_held", "long_leases", "missing", "more_long_leases", "refusal", "survivors", "tokens_above", "voters"]
     class LeftBehindEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -295,7 +307,9 @@ class RecoverResponse(_message.Message):
     LEASE_LEFT_NANOS_FIELD_NUMBER: _ClassVar[int]
     LEFT_BEHIND_FIELD_NUMBER: _ClassVar[int]
     LOCKS_HELD_FIELD_NUMBER: _ClassVar[int]
+    LONG_LEASES_FIELD_NUMBER: _ClassVar[int]
     MISSING_FIELD_NUMBER: _ClassVar[int]
+    MORE_LONG_LEASES_FIELD_NUMBER: _ClassVar[int]
     REFUSAL_FIELD_NUMBER: _ClassVar[int]
     SURVIVORS_FIELD_NUMBER: _ClassVar[int]
     TOKENS_ABOVE_FIELD_NUMBER: _ClassVar[int]
@@ -307,12 +321,14 @@ class RecoverResponse(_message.Message):
     lease_left_nanos: int
     left_behind: _containers.ScalarMap[str, str]
     locks_held: int
+    long_leases: _containers.RepeatedCompositeFieldContainer[LongLease]
     missing: _containers.RepeatedScalarFieldContainer[str]
+    more_long_leases: int
     refusal: str
     survivors: _containers.RepeatedCompositeFieldContainer[Survivor]
     tokens_above: int
     voters: int
-    def __init__(self, refusal: _Optional[str] = ..., survivors: _Optional[_Iterable[_Union[Survivor, _Mapping]]] = ..., missing: _Optional[_Iterable[str]] = ..., voters: _Optional[int] = ..., lease_left_nanos: _Optional[int] = ..., cluster_id: _Optional[str] = ..., followers: _Optional[_Iterable[str]] = ..., left_behind: _Optional[_Mapping[str, str]] = ..., belongs_to: _Optional[str] = ..., leader: bool = ..., locks_held: _Optional[int] = ..., tokens_above: _Optional[int] = ...) -> None: ...
+    def __init__(self, refusal: _Optional[str] = ..., survivors: _Optional[_Iterable[_Union[Survivor, _Mapping]]] = ..., missing: _Optional[_Iterable[str]] = ..., voters: _Optional[int] = ..., lease_left_nanos: _Optional[int] = ..., cluster_id: _Optional[str] = ..., followers: _Optional[_Iterable[str]] = ..., left_behind: _Optional[_Mapping[str, str]] = ..., belongs_to: _Optional[str] = ..., leader: bool = ..., locks_held: _Optional[int] = ..., tokens_above: _Optional[int] = ..., long_leases: _Optional[_Iterable[_Union[LongLease, _Mapping]]] = ..., more_long_leases: _Optional[int] = ...) -> None: ...
 
 class RemoveServerRequest(_message.Message):
     __slots__ = ["name"]

@@ -58,14 +58,16 @@ class PlainLock(_message.Message):
     def __init__(self, lock: _Optional[str] = ..., owner: _Optional[str] = ..., token: _Optional[int] = ..., ttl_nanos: _Optional[int] = ..., deadline_nanos: _Optional[int] = ..., expires_unix_nanos: _Optional[int] = ..., mode: _Optional[_Union[_session_pb2.Mode, str]] = ..., permit: _Optional[int] = ...) -> None: ...
 
 class ReleaseRequest(_message.Message):
-    __slots__ = ["lock", "owner", "token"]
+    __slots__ = ["exited", "lock", "owner", "token"]
+    EXITED_FIELD_NUMBER: _ClassVar[int]
     LOCK_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    exited: bool
     lock: str
     owner: str
     token: int
-    def __init__(self, lock: _Optional[str] = ..., owner: _Optional[str] = ..., token: _Optional[int] = ...) -> None: ...
+    def __init__(self, lock: _Optional[str] = ..., owner: _Optional[str] = ..., token: _Optional[int] = ..., exited: bool = ...) -> None: ...
 
 class ReleaseResponse(_message.Message):
     __slots__ = ["lock"]

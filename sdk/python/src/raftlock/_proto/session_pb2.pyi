@@ -4,8 +4,10 @@ from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
 
+CAUSE_CLUSTER_EXISTS: Cause
 CAUSE_DRAINED: Cause
 CAUSE_UNSPECIFIED: Cause
+CAUSE_WRONG_SETTINGS: Cause
 DESCRIPTOR: _descriptor.FileDescriptor
 HOLD_END_MAXIMUM_TIME: HoldEnd
 HOLD_END_NOT_RENEWED: HoldEnd
