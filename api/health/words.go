@@ -60,9 +60,9 @@ func summary(s *api.StatusResponse, v Verdict) string {
 // Unreachable says what an agent does not reach. The cluster may work without that agent.
 func Unreachable(reach api.Reason) string {
 	if reach == api.Reason_REASON_NO_QUORUM {
-		return "this agent reaches no quorum"
+		return "no quorum is reachable from this host"
 	}
-	return "this agent reaches no leader"
+	return "no leader is reachable from this host"
 }
 
 // fullText says why the cluster has no room for locks. One full disk is enough for that while another voter is missing.

@@ -77,7 +77,7 @@ func TestAlertsForFirewalls(t *testing.T) {
 		whoeverLeads(t, r.leader, r.voters[1], "status at the voter", func(leader, _ *agent) error {
 			return r.voters[0].saysNow(t, "healthy:  no: ", "cannot connect to the leader "+leader.name+" at "+peerPort(leader))
 		})
-		forwarder.says(t, "healthy:  no: this agent reaches no quorum; this agent gets no answer from agent1 at "+peerPort(c.agents[0]))
+		forwarder.says(t, "healthy:  no: no quorum is reachable from this host; this agent gets no answer from agent1 at "+peerPort(c.agents[0]))
 		r.leader.says(t, r.voters[0].name+" answers the leader, but has no connection to it")
 		liftVoter()
 		liftForwarder()
@@ -158,7 +158,7 @@ func TestAlertsForDisksDrainsAndNoQuorum(t *testing.T) {
 	c.agents[0].leave()
 	c.agents[1].leave()
 	p.fires("RaftLockNoLeader", noLocks+last.name)
-	last.says(t, "healthy:  no: this agent reaches no quorum", "missing: agent1, agent2")
+	last.says(t, "healthy:  no: no quorum is reachable from this host", "missing: agent1, agent2")
 	before := c.scrape()
 	last.types(t, "acquire", "a", "--owner", "me", "--wait", "1s", "--timeout", "1s").exits(75)
 	last.types(t, "run", "--wait", "1s", "a", "--", "true").exits(75)

@@ -44,8 +44,8 @@ func TestHeadline(t *testing.T) {
 		{"not ready, no leader", &api.StatusResponse{Doing: "waiting for more agents"}, Down, down, "Waiting for more agents."},
 		{"drained", &api.StatusResponse{QuorumSize: 2, Draining: true, Nodes: agents(3, 0)}, Down, down, "This agent is being drained"},
 		// Both can also mean that only this host is cut off.
-		{"an election", &api.StatusResponse{Reach: api.Reason_REASON_NO_LEADER, Nodes: agents(5, 0)}, Down, down, "This agent reaches no leader."},
-		{"no quorum", &api.StatusResponse{Reach: api.Reason_REASON_NO_QUORUM, Nodes: agents(2, 3)}, Down, down, "This agent reaches no quorum (missing: c, d, e)"},
+		{"an election", &api.StatusResponse{Reach: api.Reason_REASON_NO_LEADER, Nodes: agents(5, 0)}, Down, down, "No leader is reachable from this host."},
+		{"no quorum", &api.StatusResponse{Reach: api.Reason_REASON_NO_QUORUM, Nodes: agents(2, 3)}, Down, down, "No quorum is reachable from this host (missing: c, d, e)"},
 	} {
 		c.st.ClusterId, c.st.HasQuorum = "c", c.health != Down || c.st.Draining || c.st.StateBytes > 0
 		health, headline, detail := assess(c.st)

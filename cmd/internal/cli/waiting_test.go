@@ -28,8 +28,8 @@ func TestRunWithoutAnAnswer(t *testing.T) {
 		args   []string
 		says   string
 	}{
-		{"try, no quorum", raftlockv1.Reason_REASON_NO_QUORUM, []string{"--try"}, "no answer for 5s: this agent reaches no quorum; "},
-		{"wait", raftlockv1.Reason_REASON_NO_LEADER, []string{"--wait", "1s"}, "still waiting after 1s: this agent reaches no leader; "},
+		{"try, no quorum", raftlockv1.Reason_REASON_NO_QUORUM, []string{"--try"}, "no answer for 5s: no quorum is reachable from this host; "},
+		{"wait", raftlockv1.Reason_REASON_NO_LEADER, []string{"--wait", "1s"}, "still waiting after 1s: no leader is reachable from this host; "},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -57,8 +57,8 @@ func TestRunTellsAnObstacleThatLasts(t *testing.T) {
 		spoil func(*fakeagent.Agent)
 		says  string
 	}{
-		{"no quorum", func(a *fakeagent.Agent) { a.LoseReach(raftlockv1.Reason_REASON_NO_QUORUM) }, "this agent reaches no quorum"},
-		{"no leader", func(a *fakeagent.Agent) { a.LoseReach(raftlockv1.Reason_REASON_NO_LEADER) }, "this agent reaches no leader"},
+		{"no quorum", func(a *fakeagent.Agent) { a.LoseReach(raftlockv1.Reason_REASON_NO_QUORUM) }, "no quorum is reachable from this host"},
+		{"no leader", func(a *fakeagent.Agent) { a.LoseReach(raftlockv1.Reason_REASON_NO_LEADER) }, "no leader is reachable from this host"},
 		{"no agent", (*fakeagent.Agent).Close, "no agent answers"},
 		{"an agent that restarts", func(a *fakeagent.Agent) {
 			a.SetStatus(&raftlockv1.StatusResponse{Doing: "returning to its cluster"})
