@@ -15,6 +15,19 @@ import (
 	"github.com/raftlock/raftlock/internal/errortext"
 )
 
+// Most programs need only these three checks, with errors.Is. No error matches more than one of them.
+var (
+	// ErrBusy: somebody holds the lock. A try has found it taken, or a wait has ended in the lock's queue.
+	ErrBusy = errors.New("lock is busy")
+	// ErrUnavailable: the agent or the cluster cannot serve the call now, and the lock may be free. They did
+	// not answer in time, or are overloaded, or the agent is being drained. Retry later, or on another host.
+	ErrUnavailable = errors.New("unavailable")
+	// ErrLost: the caller no longer holds the lock, and never will again with this token. Stop the work
+	// that the lock protected. Its writes may have been committed, so repeat it only with a key
+	// against repeats. A revoked lock is not lost while it is still held.
+	ErrLost = errors.New("lock lost")
+)
+
 // These are the errors with which a call can fail; compare with errors.Is. If there is an
 // *Error in the chain, its field Applied tells whether the request may have been applied.
 var (
@@ -27,10 +40,6 @@ var (
 	ErrNotOwner = errors.New("not the owner")
 	// ErrStaleToken: the lock has been granted again since, with a newer token.
 	ErrStaleToken = errors.New("stale token")
-	// ErrLost: this handle no longer holds the lock, and never will again. Stop the work
-	// that the lock protected. Its writes may have been committed, so repeat it only with a key
-	// against repeats.
-	ErrLost = errors.New("lock lost")
 	// ErrNotFound: the object named in the request does not exist, for example the
 	// session to join.
 	ErrNotFound = errors.New("not found")
@@ -39,6 +48,8 @@ var (
 	// ErrQueueFull: too many requests are in progress, in this process or in the cluster, or
 	// the agent is being drained. Nothing was done; retry later.
 	ErrQueueFull = errors.New("queue full")
+	// ErrDrained: this host's agent is being drained, and refuses new locks. The error is also an ErrQueueFull.
+	ErrDrained = errors.New("agent is being drained")
 	// ErrNotWaiting: the cluster no longer knows this wait.
 	ErrNotWaiting = errors.New("not waiting")
 	// ErrNoLeader: the agent found no leader in time.
@@ -140,6 +151,8 @@ type Error struct {
 	lock  string // if not empty, the message begins with this lock name
 	// undone means that the SDK rolls the request back if it was applied, so the caller need not.
 	undone bool
+	// drained means that the agent gave a drain as the cause.
+	drained bool
 	// maximumTime means that the lock was lost because the time of WithHoldAtMost ended.
 	maximumTime bool
 }
@@ -151,7 +164,7 @@ func (e *Error) Error() string {
 	switch {
 	case strings.HasPrefix(e.Detail, text):
 		text = e.Detail // the detail already begins with the reason
-	case strings.HasPrefix(e.Detail, errortext.Drained):
+	case e.drained && e.Detail != "":
 		text = e.Detail // no queue is full
 	case e.Detail != "":
 		text += ": " + e.Detail
@@ -168,14 +181,51 @@ func (e *Error) Error() string {
 	return text
 }
 
-// Unwrap lets errors.Is find both the reason's error (ErrHeld, for example) and the
-// cause.
+// Unwrap lets errors.Is find the reason's error (ErrHeld, for example), the cause, ErrBusy or
+// ErrUnavailable, and ErrDrained.
 func (e *Error) Unwrap() []error {
-	if e.cause == nil {
-		return []error{sentinel(e.Reason)}
+	all := []error{sentinel(e.Reason)}
+	if e.cause != nil {
+		all = append(all, background{e.cause})
 	}
-	return []error{sentinel(e.Reason), e.cause}
+	switch {
+	case e.Queued, e.Reason == raftlockv1.Reason_REASON_HELD:
+		return append(all, ErrBusy)
+	case e.drained:
+		return append(all, ErrUnavailable, ErrDrained)
+	case e.isUnavailable():
+		return append(all, ErrUnavailable)
+	}
+	return all
 }
+
+func (e *Error) isUnavailable() bool {
+	switch e.Reason {
+	case raftlockv1.Reason_REASON_NO_LEADER, raftlockv1.Reason_REASON_NO_QUORUM, raftlockv1.Reason_REASON_QUEUE_FULL,
+		raftlockv1.Reason_REASON_RATE_LIMITED, raftlockv1.Reason_REASON_NOT_WAITING, raftlockv1.Reason_REASON_EXPIRED:
+		return true
+	case raftlockv1.Reason_REASON_SESSION_ENDED:
+		return errors.Is(e.cause, ErrExpired)
+	case raftlockv1.Reason_REASON_CANCELLED:
+		return errors.Is(e.cause, context.DeadlineExceeded)
+	}
+	return e.Reason == raftlockv1.Reason_REASON_UNSPECIFIED && status.Code(e.cause) == codes.Unavailable
+}
+
+// background matches what its error matches, except ErrBusy and ErrUnavailable. So a loss or a busy
+// lock does not count as unavailable because of an outage that came with it.
+type background struct{ error }
+
+func (b background) Is(target error) bool {
+	return target != ErrBusy && target != ErrUnavailable && errors.Is(b.error, target)
+}
+
+func (b background) As(target any) bool { return errors.As(b.error, target) }
+
+// asLoss makes an error match ErrLost too, and keeps its text.
+func asLoss(err error) error { return &errorThatAlsoMatches{error: background{err}, also: ErrLost} }
+
+func isDrain(c raftlockv1.Cause) bool { return c == raftlockv1.Cause_CAUSE_DRAINED }
 
 func sentinel(r raftlockv1.Reason) error {
 	if err, ok := sentinels[r]; ok {
@@ -231,6 +281,7 @@ func FromStatus(err error) error {
 	if info.GetMetadata()["applied"] == string(AppliedNo) {
 		e.Applied = AppliedNo
 	}
+	e.drained = isDrain(raftlockv1.Cause(raftlockv1.Cause_value["CAUSE_"+info.GetMetadata()["cause"]]))
 	r, named := raftlockv1.Reason_value["REASON_"+info.GetReason()]
 	if e.Reason = raftlockv1.Reason(r); !named {
 		e.cause = fmt.Errorf("reason %q", info.GetReason())
@@ -254,8 +305,7 @@ func socketDenied(dial error) *Error {
 		return nil
 	}
 	return &Error{Reason: raftlockv1.Reason_REASON_DENIED, Applied: AppliedNo, cause: fmt.Errorf(
-		"%w; this process probably lacks the group that owns the socket (ls -lL shows it): "+
-			"if that group is only for locks, add the user to it and log in again. A change of user can drop the group: "+
+		"%w; this process lacks the socket's group, or may not enter its directory, or a security module refuses it: "+
 			"see docs/operate.md#permission-denied-on-the-socket", dial)}
 }
 

@@ -84,3 +84,36 @@ func TestAcksNameAtMostTheirBound(t *testing.T) {
 		t.Errorf("%d named from %d on", len(above), above[0])
 	}
 }
+
+func TestAnErrorIsAtMostOneOfBusyUnavailableAndLost(t *testing.T) {
+	noLeader := refused(raftlockv1.Reason_REASON_NO_LEADER, "")
+	expired := sessionEndedError(refused(raftlockv1.Reason_REASON_EXPIRED, ""))
+	queued := cancelledError(ok, AppliedUnknown, errors.Join(noLeader, context.DeadlineExceeded))
+	queued.Queued = true
+	for name, c := range map[string]struct{ err, want error }{
+		"held":                    {refused(raftlockv1.Reason_REASON_HELD, ""), ErrBusy},
+		"queued, then an outage":  {queued, ErrBusy},
+		"no answer":               {cancelledError(ok, AppliedNo, context.DeadlineExceeded), ErrUnavailable},
+		"no leader":               {noLeader, ErrUnavailable},
+		"no quorum":               {refused(raftlockv1.Reason_REASON_NO_QUORUM, ""), ErrUnavailable},
+		"full queue":              {refused(raftlockv1.Reason_REASON_QUEUE_FULL, ""), ErrUnavailable},
+		"rate limit":              {refused(raftlockv1.Reason_REASON_RATE_LIMITED, ""), ErrUnavailable},
+		"wait's session expired":  {expired, ErrUnavailable},
+		"hold's session expired":  {lostWithSession(expired), ErrLost},
+		"expired during Unlock":   {new(Lock).unlockError(expired), ErrLost},
+		"lost after a revocation": {lostError(raftlockv1.Reason_REASON_REVOKED, ""), ErrLost},
+		"revoked, but held":       {refused(raftlockv1.Reason_REASON_REVOKED, ""), nil},
+		"cancelled":               {cancelledError(ok, AppliedNo, context.Canceled), nil},
+		"closed":                  {refused(raftlockv1.Reason_REASON_SESSION_ENDED, "closed"), nil},
+		"denied":                  {refused(raftlockv1.Reason_REASON_DENIED, ""), nil},
+	} {
+		for _, check := range []error{ErrBusy, ErrUnavailable, ErrLost, ErrDrained} {
+			if got := errors.Is(c.err, check); got != (check == c.want) {
+				t.Errorf("%s: errors.Is(%q, %q) is %v", name, c.err, check, got)
+			}
+		}
+	}
+	if !errors.Is(queued, ErrNoLeader) {
+		t.Errorf("%q hides its cause", queued)
+	}
+}

@@ -120,7 +120,7 @@ func keptOut(t *testing.T, path string) {
 		err := call()
 		var e *Error
 		if !errors.Is(err, ErrDenied) || !errors.Is(err, fs.ErrPermission) || !errors.As(err, &e) || e.Applied != AppliedNo ||
-			!strings.Contains(err.Error(), "lacks the group that owns the socket") || strings.Contains(err.Error(), "ended") {
+			!strings.Contains(err.Error(), "lacks the socket's group") || strings.Contains(err.Error(), "ended") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

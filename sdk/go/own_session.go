@@ -32,6 +32,7 @@ type ownSession struct {
 // Client therefore serves a process for its whole life.
 //
 // Errors: those of Session.Lock and Client.Session, but ErrClosed instead of ErrSessionEnded.
+// While the agent is being drained, the call fails at once with ErrDrained.
 func (c *Client) Lock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
 	return c.take(ctx, exclusiveLock, waitingCall, name, opts)
 }
@@ -121,7 +122,7 @@ func inOwnSession[T any](ctx context.Context, c *Client, t *callTrace, kind call
 			taken, err = call(s)
 		}
 		// All waiting calls come back at once, and may leave no room for a try.
-		crowded := repeated && errors.Is(err, ErrQueueFull)
+		crowded := repeated && errors.Is(err, ErrQueueFull) && !errors.Is(err, ErrDrained)
 		// A try reports a late grant: if it were repeated, the minimum time of that grant could refuse it.
 		late := kind == waitingCall && waitExpired(err)
 		if !ended && !crowded && !late && !errors.Is(err, ErrSessionEnded) && !errors.Is(err, ErrExpired) {

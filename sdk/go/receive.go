@@ -58,7 +58,7 @@ func (s *Session) acquireAnswered(r *request, a *raftlockv1.Answer, now time.Dur
 		s.updateLock(st, now)
 		return
 	}
-	err := &Error{Reason: a.GetReason(), Detail: a.GetDetail(), Applied: AppliedNo}
+	err := &Error{Reason: a.GetReason(), Detail: a.GetDetail(), Applied: AppliedNo, drained: isDrain(a.GetCause())}
 	if a.GetUnknown() || hasStatus && endsHolds(a.GetReason()) {
 		err.Applied = AppliedUnknown
 	}

@@ -27,7 +27,7 @@ const mayHaveCommitted = "The work ran to its end, so its writes may have been c
 // If the agent is gone, Unlock returns when the lease has ended by this host's clock, so ctx needs no
 // deadline. The error then matches both ErrLost and ErrExpired, and says AppliedUnknown.
 //
-// Other errors: ErrLost if the lock was lost before, ErrSessionEnded, ctx's. None of them means that
+// Other errors: ErrLost if the lock was lost before the release was answered, and ctx's. Neither means that
 // the work's writes have failed.
 func (l *Lock) Unlock(ctx context.Context) error {
 	s := l.session
@@ -88,7 +88,7 @@ func (l *Lock) unlockError(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, ErrLost), errors.Is(err, ErrSessionEnded):
-		return fmt.Errorf("unlock %q: %w. %s", l.name, err, mayHaveCommitted)
+		return fmt.Errorf("unlock %q: %w. %s", l.name, asLoss(err), mayHaveCommitted)
 	}
 	return fmt.Errorf("unlock %q: %w", l.name, err)
 }

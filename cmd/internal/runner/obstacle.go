@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"sync"
 	"time"
 
@@ -195,7 +194,7 @@ func (r *run) overdue(err error) error {
 		return errors.New(text + ": " + health.Unreachable(raftlockv1.Reason_REASON_NO_QUORUM) + next)
 	case errors.Is(err, raftlock.ErrNoLeader):
 		return errors.New(text + ": " + health.Unreachable(raftlockv1.Reason_REASON_NO_LEADER) + next)
-	case errors.Is(err, raftlock.ErrQueueFull) && strings.Contains(err.Error(), errortext.Drained):
+	case errors.Is(err, raftlock.ErrDrained):
 		return errors.New(text + ": " + errortext.Drained + next)
 	case errors.Is(err, raftlock.ErrQueueFull):
 		return errors.New(text + ": the agent accepts no new locks now, because it is being drained or is overloaded" + next)

@@ -110,16 +110,29 @@ func (e *Election) WithHoldAtMost(d time.Duration) *Election {
 
 // Campaign waits until this process leads, or until ctx ends. Other processes can read value with
 // Leader. If this process leads already, Campaign only publishes the new value. After a term was
-// lost, call Campaign again to lead again. Errors are those of Session.Lock.
+// lost, call Campaign again to lead again. Errors are those of Session.Lock, but Campaign outlasts a
+// drain or a full queue.
 func (e *Election) Campaign(ctx context.Context, value string) error {
 	if leads, err := e.publish(ctx, value); leads {
 		return err
 	}
-	l, err := e.acquire(ctx, value)
-	if err == nil {
-		e.setTerm(l, nil)
+	for first := true; ; first = false {
+		l, err := e.acquire(ctx, value)
+		if err == nil {
+			e.setTerm(l, nil)
+		}
+		if !errors.Is(err, raftlock.ErrQueueFull) || ctx.Err() != nil && errors.Is(err, ctx.Err()) {
+			return err
+		}
+		if first {
+			e.warn(campaignRepeated, "error", err)
+		}
+		select {
+		case <-time.After(campaignEvery):
+		case <-ctx.Done():
+			return fmt.Errorf("%w: %w: %w", err, raftlock.ErrCancelled, ctx.Err())
+		}
 	}
-	return err
 }
 
 // acquire waits for the lock.

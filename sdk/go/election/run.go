@@ -19,6 +19,8 @@ const (
 	// running in the background.
 	shortTerm     = 100 * time.Millisecond
 	shortTermsMax = 3
+
+	campaignRepeated = "campaign failed, and will be repeated"
 )
 
 // Run takes part in the election until ctx ends. Whenever this process is elected, Run calls work
@@ -87,7 +89,7 @@ func (r *run) campaignAndLead(ctx context.Context, value string) error {
 	}
 	if refusal != r.refusal {
 		r.refusal = refusal
-		r.warn("campaign failed, and will be repeated", "error", err)
+		r.warn(campaignRepeated, "error", err)
 	}
 	return nil
 }
@@ -131,12 +133,12 @@ func (r *run) countTerm(short bool) {
 }
 
 // warn logs to the client's logger if it was given one, and otherwise to the session's.
-func (r *run) warn(message string, details ...any) {
-	log := r.group.Log()
-	if r.client != nil && r.client.Logger() != slog.Default() {
-		log = r.client.Logger()
+func (e *Election) warn(message string, details ...any) {
+	log := e.group().Log()
+	if e.client != nil && e.client.Logger() != slog.Default() {
+		log = e.client.Logger()
 	}
-	r.group.Lines.Warn(log, message, append([]any{"lock", r.name}, details...)...)
+	e.group().Lines.Warn(log, message, append([]any{"lock", e.name}, details...)...)
 }
 
 func isRevoked(l *raftlock.Lock) bool {

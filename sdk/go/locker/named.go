@@ -39,15 +39,19 @@ func NewNamed(client *raftlock.Client) *Named {
 
 // Lock waits for the lock until ctx ends. The lock outlives ctx. Errors are those of Client.Lock,
 // with one exception. If ctx ends while another goroutine holds or waits for the name through this
-// Named, the error wraps only ctx.Err(): it is no *raftlock.Error, and so has no Queued. That can also
-// happen if ctx has ended before the call.
+// Named, the error is no *raftlock.Error. It wraps ctx.Err(), and raftlock.ErrBusy if that goroutine holds
+// the lock. That can also happen if ctx has ended before the call.
 func (n *Named) Lock(ctx context.Context, name string) error {
 	e := n.enter(name)
 	select {
 	case e.turn <- struct{}{}:
 	case <-ctx.Done():
-		n.leave(name, e)
-		return fmt.Errorf("lock %q: waiting for its turn in this process: %w", name, ctx.Err())
+		defer n.leave(name, e)
+		err := ctx.Err()
+		if _, notHeld := n.Token(name); notHeld == nil {
+			err = fmt.Errorf("%w: %w", raftlock.ErrBusy, err)
+		}
+		return fmt.Errorf("lock %q: waiting for its turn in this process: %w", name, err)
 	}
 	lock, err := n.client.Lock(ctx, name)
 	if err != nil {
