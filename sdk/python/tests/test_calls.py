@@ -356,7 +356,9 @@ def test_reach_is_named_when_patience_ends(told, want, call):
                 "release": lambda: held.release(timeout=1),
                 "renew": lambda: held.renew(ttl=60, timeout=1),
             }[call]()
-        assert type(err.value) is want
+        assert type(err.value).__name__ == want.__name__
+        assert isinstance(err.value, want)
+        assert isinstance(err.value, raftlock.UnavailableError)
         assert err.value.applied == "unknown"
 
 

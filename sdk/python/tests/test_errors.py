@@ -56,6 +56,17 @@ def test_errors_cross_processes(cls):
     assert (type(err), err.detail, err.applied) == (cls, "why", "unknown")
 
 
+@pytest.mark.parametrize("queued", [True, False])
+def test_a_timeout_is_busy_or_unavailable_in_any_process(queued: bool) -> None:
+    first = _errors.timed_out("why", applied="unknown", queued=queued)
+    for err in first, pickle.loads(pickle.dumps(first)), _errors.copy_of(first):
+        assert isinstance(err, raftlock.WaitTimeout)
+        assert (type(err).__name__, err.reason, err.queued) == ("WaitTimeout", "CANCELLED", queued)
+        assert str(err) == "timed out: why (applied: unknown)"
+        assert isinstance(err, raftlock.BusyError) == queued
+        assert isinstance(err, raftlock.UnavailableError) != queued
+
+
 def test_the_drawing_shows_every_class():
     drawn = {}
     stack = []

@@ -262,6 +262,14 @@ def refusal(details: bytes) -> RpcError:
     return RpcError(grpc.StatusCode.ABORTED.value[0], "because", base64.b64encode(details).decode())
 
 
+def test_the_refusal_of_a_repeat_does_not_say_that_nothing_was_applied() -> None:
+    status, parts = status_pb2.Status(), {"problem": "no leader", "advice": "try again"}
+    status.details.add().Pack(error_details_pb2.ErrorInfo(reason="HELD", domain="raftlock", metadata=parts))
+    refused = refusal(status.SerializeToString())
+    assert call_error(refused, "renew", "path", "").detail == "renew: because"
+    assert call_error(refused, "renew", "path", "", True).detail == "renew: no leader; try again"
+
+
 @pytest.mark.parametrize("seed", SEEDS)
 def test_whatever_a_refusal_says(seed):
     rng = random.Random(seed)

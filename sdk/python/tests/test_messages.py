@@ -166,24 +166,26 @@ DRAINED = "this host's agent is being drained, and accepts no new locks; try aga
 
 
 @pytest.mark.parametrize(
-    ("detail", "said"), [(DRAINED, f"'a', {DRAINED}"), ("too many", "queue full: 'a', too many")]
+    ("cause", "said"),
+    [(pb.CAUSE_DRAINED, f"'a', {DRAINED}"), (pb.CAUSE_UNSPECIFIED, f"queue full: 'a', {DRAINED}")],
 )
-def test_a_drain_is_not_called_a_full_queue(detail: str, said: str) -> None:
+def test_a_drain_is_told_by_its_cause_and_not_by_its_words(cause: pb.Cause, said: str) -> None:
     with story() as c:
-        c.agent.refuse["acquire"] = pb.Answer(reason=pb.REASON_QUEUE_FULL, detail=detail)
+        c.agent.refuse["acquire"] = pb.Answer(reason=pb.REASON_QUEUE_FULL, cause=cause, detail=DRAINED)
         with pytest.raises(raftlock.QueueFullError) as refused:
             c.try_lock("a")
         assert str(refused.value) == said
+        assert isinstance(refused.value, raftlock.DrainedError) == (cause == pb.CAUSE_DRAINED)
 
 
 def test_an_agent_that_refuses_the_session_is_not_called_missing() -> None:
     c = FakeClient()
 
     def refuse(a: pb.Attached) -> None:
-        a.reason, a.detail, c.agent.attach = pb.REASON_QUEUE_FULL, DRAINED, refuse
+        a.reason, a.detail, c.agent.attach = pb.REASON_QUEUE_FULL, "too many", refuse
 
     c.agent.attach = refuse
-    with pytest.raises(raftlock.WaitTimeout, match=f": the agent refuses the session: {DRAINED}$"):
+    with pytest.raises(raftlock.WaitTimeout, match=r": the agent refuses the session: queue full: too many$"):
         c.lock("a", timeout=10)
     c.agent.away = True
     with pytest.raises(raftlock.WaitTimeout, match=": no connection to the agent"):

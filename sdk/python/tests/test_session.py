@@ -273,6 +273,21 @@ def refusal(reason, applied, domain="raftlock"):
     return Status()
 
 
+@pytest.mark.parametrize("reason", ["NOT_HELD", "NOT_OWNER", "STALE_TOKEN", "REVOKED"])
+@pytest.mark.parametrize("call", ["renew", "release"])
+def test_a_plain_lock_that_is_gone_is_lost_and_a_revoked_one_is_not(
+    call: str, reason: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(*_: object, **__: object) -> None:
+        raise _errors.error_for_name(reason)
+
+    monkeypatch.setattr(raftlock.Client, "_call", refuse)
+    with pytest.raises(_errors.BY_REASON[reason]) as err:
+        getattr(raftlock.Client("/nonexistent"), call)("a", token=7)
+    assert err.value.reason == reason
+    assert isinstance(err.value, raftlock.LostError) == (reason != "REVOKED")
+
+
 def test_every_reason_comes_through_status(served):
     client = raftlock.Client(served.path)
     for reason, cls in _errors.BY_REASON.items():

@@ -236,6 +236,21 @@ def test_ended(reason, want):
             c.core.change_ttl(TTL)
 
 
+def test_a_session_that_ends_under_a_release_is_a_loss() -> None:
+    with story() as c:
+        lock = c.lock("a")
+        c.agent.deaf = True
+        lock.start_release()
+        c.world.settle()
+        c.agent.end(pb.REASON_EXPIRED)
+        c.agent.say(ended=pb.Ended(reason=pb.REASON_EXPIRED))
+        c.world.settle()
+        with pytest.raises(raftlock.LostError) as err:
+            lock.release()
+        assert isinstance(err.value, raftlock.SessionEndedError)
+        assert not isinstance(err.value, raftlock.UnavailableError)
+
+
 def test_session_ends_under_a_request():
     """An acquire that was sent may have been granted before its session ended."""
     with story() as c:

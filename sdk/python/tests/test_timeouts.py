@@ -164,7 +164,7 @@ def test_a_user_who_may_not_open_the_socket_is_told_at_once(tmp_path):
     assert len(lines) == 3
     for line in lines:
         assert line.startswith(f"denied: connect to the agent at {path}: Permission denied; this process")
-        assert "lacks the group" in line
+        assert "lacks the socket's group" in line
         assert "--group raftlock" in line
         assert "initgroups" not in line  # with it, gunicorn's workers keep root's group
 

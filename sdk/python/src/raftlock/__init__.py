@@ -73,8 +73,15 @@ Errors: an argument of the wrong type is a TypeError. The others are RaftLockErr
 marked * are also builtin TimeoutErrors.
 
     RaftLockError             has reason, applied ("no" or "unknown") and detail
-    +-- HeldError             try_lock: somebody else holds the lock
-    +-- LostError             the handle no longer holds the lock, and never will again
+    +-- BusyError             somebody holds the lock; also a WaitTimeout in the lock's queue
+    |   +-- HeldError         try_lock has found it taken
+    +-- UnavailableError      try again later; also a WaitTimeout without an answer
+    |   +-- NoLeaderError*    timed out while the agent reached no leader
+    |   +-- NoQuorumError*    timed out while the agent reached too few voters
+    |   +-- QueueFullError    too many requests are pending
+    |   |   +-- DrainedError  this host's agent is being drained
+    |   +-- RateLimitedError  this user sends requests too fast
+    +-- LostError             the lock is lost; also any other error that reports such a loss
     +-- ReleasedError         the handle was released before
     +-- RevokedError          an administrator took the lock away
     +-- NotHeldError          nobody holds the lock with this token any more
@@ -82,12 +89,8 @@ marked * are also builtin TimeoutErrors.
     +-- StaleTokenError       the token is old: a newer one exists
     +-- NotFoundError         there is no such lock or session
     +-- InvalidError          a value is out of range (also a builtin ValueError)
-    +-- QueueFullError        too many requests are pending
-    +-- RateLimitedError      this user sends requests too fast
     +-- LimitError            a limit of the cluster or of the client is reached
     +-- DeniedError           wrong secret, or this process has no permission
-    +-- NoLeaderError*        timed out while the agent reached no leader
-    +-- NoQuorumError*        timed out while the agent reached too few voters
     +-- CancelledError        the request was cancelled before it was answered
     |   +-- WaitTimeout*      the call's timeout passed
     +-- NotWaitingError       the request is no longer in the lock's queue
@@ -120,10 +123,12 @@ import typing
 
 from raftlock._client import DEFAULT_TTL, Client
 from raftlock._errors import (
+    BusyError,
     CancelledError,
     ClockError,
     ClosedError,
     DeniedError,
+    DrainedError,
     ExistsError,
     ExpiredError,
     ForkedError,
@@ -145,6 +150,7 @@ from raftlock._errors import (
     SessionEndedError,
     StaleTokenError,
     SupersededError,
+    UnavailableError,
     UnnamedError,
     UnsupportedError,
     UsedUpError,
@@ -194,12 +200,14 @@ __all__ = [
     "AsyncElection",
     "AsyncLock",
     "AsyncLocks",
+    "BusyError",
     "CancelledError",
     "Change",
     "Client",
     "ClockError",
     "ClosedError",
     "DeniedError",
+    "DrainedError",
     "Election",
     "ExistsError",
     "ExpiredError",
@@ -234,6 +242,7 @@ __all__ = [
     "Status",
     "SupersededError",
     "Totals",
+    "UnavailableError",
     "UnnamedError",
     "UnsupportedError",
     "UsedUpError",

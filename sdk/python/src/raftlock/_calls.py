@@ -22,7 +22,17 @@ from raftlock._checks import (
 from raftlock._clock import SECOND, Clock, to_seconds
 from raftlock._core.core import REDIAL_MAX, REDIAL_MIN
 from raftlock._core.ttls import NEVER
-from raftlock._errors import ClosedError, InvalidError, RaftLockError, WaitTimeout
+from raftlock._errors import (
+    ClosedError,
+    InvalidError,
+    LostError,
+    NotHeldError,
+    NotOwnerError,
+    RaftLockError,
+    StaleTokenError,
+    WaitTimeout,
+    also,
+)
 from raftlock._plain import (
     PlainLock,
     await_releases,
@@ -139,7 +149,8 @@ class Calls:
         Pass the lock's token, and for a shared lock also its owner. An owner that acquire has made needs
         no token. Without a ttl the lock keeps its TTL.
 
-        Raises NotHeldError, NotOwnerError or StaleTokenError if the lock is not held any more.
+        Raises NotHeldError, NotOwnerError or StaleTokenError if the lock is not held any more. The error is
+        then also a LostError.
         """
         nanos, owner = check_plain(name, owner, ttl), self._owner_of_grant(name, owner, token)
         request = plain_pb2.RenewRequest(lock=name, owner=owner, ttl_nanos=nanos, token=token)
@@ -391,7 +402,13 @@ class Calls:
 
         # AcquireResponse can decode all these responses: each has the lock in the same field.
         answer = plain_pb2.AcquireResponse
-        found = self._call(f"{verb} {name!r}", method, ask, answer, end, changes=True, repeat=True)
+        try:
+            found = self._call(f"{verb} {name!r}", method, ask, answer, end, changes=True, repeat=True)
+        except (NotHeldError, NotOwnerError, StaleTokenError) as err:
+            # A repeated release may have found its own effect.
+            if verb == "renew" or (verb == "release" and err.applied == "no"):
+                also(LostError, err)
+            raise
         return note_grant(socket_path(self._socket), plain_lock(found.lock, began, asked, self._clock()))
 
     def _call(
@@ -427,7 +444,7 @@ class Calls:
                 obstacle, broke, sent = new or obstacle, sent, sent or not err.unsent
                 left = end - time.monotonic()
                 if not new or left <= 0 or not (repeat or err.unsent):
-                    failed = call_error(err, doing, path, obstacle)
+                    failed = call_error(err, doing, path, obstacle, changes and broke)
                     # If an earlier attempt lost its connection, it may still have been applied.
                     if changes and (broke or (sent and isinstance(failed, WaitTimeout))):
                         failed.applied = "unknown"

@@ -16,6 +16,7 @@ from raftlock._errors import (
     LostError,
     RaftLockError,
     ReleasedError,
+    timed_out,
 )
 from raftlock._log import log
 from raftlock._work import Work
@@ -28,7 +29,7 @@ SHORT_TERMS = 3
 
 
 class Campaigns:
-    """One call of run, as a with block around its loop."""
+    """One call of campaign, or one of run, as a with block around its loop."""
 
     def __init__(self, client: Client, name: str) -> None:
         self._client = client
@@ -53,6 +54,13 @@ class Campaigns:
         if type(err) not in self._failures:
             self._failures.add(type(err))
             log.warning("campaign for %r failed, and will be repeated: %s", self._name, err)
+
+    def pause_after(self, refusal: RaftLockError, left: float | None, pause: float) -> float:
+        """Return the pause before a campaign asks again, or raise WaitTimeout if no time is left."""
+        if left == 0:
+            raise timed_out(str(refusal)) from refusal
+        self.failed(refusal)
+        return min(left or pause, pause)
 
     @contextlib.contextmanager
     def term(self, work: Work) -> Iterator[None]:

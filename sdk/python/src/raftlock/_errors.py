@@ -8,6 +8,8 @@ table with the API's list of reasons.
 from __future__ import annotations
 
 import copy
+import functools
+from typing import TypeVar
 
 from raftlock._proto import session_pb2 as pb
 
@@ -22,14 +24,16 @@ class RaftLockError(Exception):
     the request may have had its effect, or may still have it: for example an acquire that
     is being undone, or a release that is still being repeated.
 
-    `queued` is True if a lock call timed out after its request had reached the lock's queue: the lock
-    was busy, even if the agent went away later. Any other timeout had no answer.
+    `queued` is True if a lock call timed out after its request had reached the lock's queue.
+
+    Most programs need only BusyError, UnavailableError and LostError.
     """
 
     reason: str = ""
     text: str = "failed"
     queued = False
     undone = False  # the SDK rolls the acquire back itself; the caller need not clean up
+    _lost_locks: tuple[str, ...] = ()  # the outer locks that the detail names
 
     def __init__(self, detail: str = "", *, applied: str = "no", reason: str | None = None) -> None:
         self.detail = detail
@@ -43,6 +47,8 @@ class RaftLockError(Exception):
 
     def __reduce__(self) -> tuple[object, ...]:
         # Without this, pickling the error for another process would lose its attributes.
+        if "_is_combined" in vars(type(self)):  # pickle would not find this class by its name
+            return _make_combined, (*type(self).__bases__, self.detail), self.__dict__
         return type(self), (self.detail,), self.__dict__
 
     def __str__(self) -> str:
@@ -50,7 +56,19 @@ class RaftLockError(Exception):
         return said + (" (applied: unknown)" if self.applied == "unknown" and not self.undone else "")
 
 
-class HeldError(RaftLockError):
+class BusyError(RaftLockError):
+    """Somebody holds the lock. A try has found it taken, or a wait has timed out in the lock's queue."""
+
+
+class UnavailableError(RaftLockError):
+    """The agent or the cluster cannot serve the call now, and the lock may be free.
+
+    They did not answer in time, or are overloaded, or the agent is being drained. Try again later, or on
+    another host.
+    """
+
+
+class HeldError(BusyError):
     """Somebody else holds the lock, and try_lock does not wait. It is safe to try again."""
 
     reason, text = "HELD", "lock is held"
@@ -75,10 +93,10 @@ class StaleTokenError(RaftLockError):
 
 
 class LostError(RaftLockError):
-    """This handle no longer holds the lock, and never will again.
+    """The caller no longer holds the lock, and never will again with this token.
 
     Stop the work that the lock protected. Its writes may have been committed, so repeat it only with a key
-    against repeats (see docs/errors.md).
+    against repeats (see docs/errors.md). A revoked lock is not lost while it is still held.
     """
 
     reason, text = "LOST", "lock lost"
@@ -96,14 +114,17 @@ class InvalidError(RaftLockError, ValueError):
     reason, text = "INVALID", "invalid request"
 
 
-class QueueFullError(RaftLockError):
+class QueueFullError(UnavailableError):
     """Too many requests are pending, in this client or in the cluster. Try again later."""
 
     reason, text = "QUEUE_FULL", "queue full"
 
+
+class DrainedError(QueueFullError):
+    """This host's agent is being drained, and refuses new locks."""
+
     def __str__(self) -> str:
-        # An agent that is being drained gives this reason too, although no queue is full.
-        return self.detail if "agent is being drained" in self.detail else super().__str__()
+        return self.detail  # no queue is full
 
 
 class NotWaitingError(RaftLockError):
@@ -112,19 +133,19 @@ class NotWaitingError(RaftLockError):
     reason, text = "NOT_WAITING", "not waiting"
 
 
-class NoLeaderError(RaftLockError, TimeoutError):
+class NoLeaderError(UnavailableError, TimeoutError):
     """The call timed out while the agent reached no leader."""
 
     reason, text = "NO_LEADER", "no leader"
 
 
-class NoQuorumError(RaftLockError, TimeoutError):
+class NoQuorumError(UnavailableError, TimeoutError):
     """The call timed out while the agent reached too few voters."""
 
     reason, text = "NO_QUORUM", "no quorum"
 
 
-class RateLimitedError(RaftLockError):
+class RateLimitedError(UnavailableError):
     """This user sends requests too fast. Nothing was done; try again more slowly."""
 
     reason, text = "RATE_LIMITED", "rate limited"
@@ -161,7 +182,7 @@ class WaitTimeout(CancelledError, TimeoutError):
     """The call's timeout passed before the answer came.
 
     In the background, a timed-out acquire is cancelled, while a release or a TTL change continues.
-    `queued` tells a busy lock from a missing agent.
+    The error is also a BusyError if the request was in the lock's queue, and otherwise an UnavailableError.
     """
 
     text = "timed out"
@@ -236,7 +257,41 @@ class UnnamedError(RaftLockError):
     text = "reason unknown to this version"
 
 
-BY_REASON = {cls.reason: cls for cls in RaftLockError.__subclasses__() if cls.reason}
+BY_REASON = {
+    cls.reason: cls
+    for base in (RaftLockError, BusyError, UnavailableError)
+    for cls in base.__subclasses__()
+    if cls.reason
+}
+
+E = TypeVar("E", bound=BaseException)
+
+
+def also(kind: type[RaftLockError], err: E) -> E:
+    """Make err an instance of kind too, and return it. Its name, reason and message stay.
+
+    This is for classes whose meaning depends on the call, such as WaitTimeout.
+    """
+    if not isinstance(err, kind):
+        bases: tuple[type, type] = type(err), kind
+        err.__class__ = _combine(*bases)
+    return err
+
+
+@functools.cache
+def _combine(cls: type, kind: type) -> type:
+    return type(cls.__name__, (cls, kind), {"__module__": cls.__module__, "_is_combined": True})
+
+
+def _make_combined(cls: type, kind: type, detail: str) -> object:
+    return _combine(cls, kind)(detail)
+
+
+def timed_out(detail: str, *, applied: str = "no", queued: bool = False) -> WaitTimeout:
+    """Make the WaitTimeout of a request that had no answer, or that was in the lock's queue."""
+    err = WaitTimeout(detail, applied=applied)
+    err.queued = queued
+    return also(BusyError if queued else UnavailableError, err)
 
 
 def reason_name(reason: int) -> str:
@@ -247,14 +302,16 @@ def reason_name(reason: int) -> str:
         return str(reason)
 
 
-def error_for(reason: int, detail: str = "", *, applied: str = "no") -> RaftLockError:
-    """Make the error for a reason's number."""
-    return error_for_name(reason_name(reason), detail, applied=applied)
+def error_for(reason: int, detail: str = "", *, applied: str = "no", cause: int = 0) -> RaftLockError:
+    """Make the error for the numbers of a reason and a cause."""
+    return error_for_name(reason_name(reason), detail, applied=applied, drained=cause == pb.CAUSE_DRAINED)
 
 
-def error_for_name(name: str, detail: str = "", *, applied: str = "no") -> RaftLockError:
+def error_for_name(
+    name: str, detail: str = "", *, applied: str = "no", drained: bool = False
+) -> RaftLockError:
     """Make the error for a reason's name."""
-    cls = BY_REASON.get(name)
+    cls = DrainedError if drained else BY_REASON.get(name)
     if cls is None:
         return UnnamedError(detail, applied=applied, reason=name)
     return cls(detail, applied=applied)
@@ -295,6 +352,12 @@ def with_lock_name(name: str, err: BaseException) -> BaseException:
         rest = new.detail.removeprefix(new.text).lstrip(": ")
         new._set_detail(f"{name!r}, {rest}" if rest else repr(name))
     return new
+
+
+def of_held_lock(name: str, err: BaseException) -> BaseException:
+    """Do what with_lock_name does, for a request about a held lock, which ends with its session."""
+    new = with_lock_name(name, err)
+    return also(LostError, new) if isinstance(new, SessionEndedError) else new
 
 
 def copy_of(err: BaseException) -> BaseException:

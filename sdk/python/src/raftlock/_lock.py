@@ -19,8 +19,7 @@ from raftlock._errors import (
     LostError,
     RaftLockError,
     ReleasedError,
-    SessionEndedError,
-    with_lock_name,
+    of_held_lock,
 )
 from raftlock._event import Event
 from raftlock._log import log
@@ -236,7 +235,7 @@ class BaseHandle:
                 with session.mutex:
                     raise session.core.stream.timeout_error(doing, "unknown" if is_ours else "no")
         if change.err is not None:
-            raise with_lock_name(self.name, change.err)
+            raise of_held_lock(self.name, change.err)
 
     def _obtained(self, hand_over: bool = True) -> None:
         """Return if the lock is held. Otherwise undo the acquire and raise why it is not held."""
@@ -294,7 +293,7 @@ class BaseHandle:
             raise late
         err = self._hold.err if request is None else request.err
         if err is not None:
-            raise with_lock_name(self.name, err)
+            raise of_held_lock(self.name, err)
         span.set(outcome="released")
 
     def _grace(self) -> float:
@@ -307,7 +306,7 @@ class BaseHandle:
         kind is the type of the block's own exception, or None. A lost lock is raised only if kind is None, so
         that it never hides the block's exception. cut: the loss has cancelled the block.
         """
-        if not isinstance(err, (LostError, SessionEndedError)):
+        if not isinstance(err, LostError):
             log.warning("release of lock %r continues in the background: %s", self.name, err)
         elif kind is None:
             if not cut:
@@ -382,7 +381,7 @@ class Lock(BaseHandle):
         that the session is still alive in the cluster. A smaller TTL shortens the deadline at
         once, whatever the answer.
 
-        Raises LostError or a similar error if the lock is not held, InvalidError, or
+        Raises LostError or ReleasedError if the lock is not held, InvalidError, or
         WaitTimeout. After a WaitTimeout the request continues, and `applied` is "unknown".
         If the call was still waiting for another change of the TTL, its own request was
         never made, and `applied` is "no".

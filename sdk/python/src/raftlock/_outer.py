@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextvars import ContextVar
 
 from raftlock._clock import Clock
-from raftlock._errors import RaftLockError
+from raftlock._errors import LostError, RaftLockError, also
 from raftlock._session import running_sessions
 from raftlock._work import running_work
 
@@ -61,8 +61,8 @@ class OuterLocks:
 
 
 def name_lost_lock(err: BaseException, name: str) -> BaseException:
-    """Add to a wait's error which lost lock kept it from queueing again, and return that error."""
-    advice = f"lock {name!r} was lost: release it before you wait again"
-    if isinstance(err, RaftLockError) and advice not in err.detail:
-        err._set_detail(f"{err.detail}; {advice}")
-    return err
+    """Add to a wait's error which lost lock kept it from queueing again, and return it as a LostError."""
+    if isinstance(err, RaftLockError) and name not in err._lost_locks:
+        err._lost_locks += (name,)
+        err._set_detail(f"{err.detail}; lock {name!r} was lost: release it before you wait again")
+    return also(LostError, err)

@@ -13,7 +13,7 @@ from weakref import WeakValueDictionary
 from raftlock._checks import check_name, check_text, check_token, ttl_nanos
 from raftlock._clock import SECOND, boottime
 from raftlock._core.ttls import plain_deadline
-from raftlock._errors import InvalidError, WaitTimeout
+from raftlock._errors import InvalidError, timed_out
 from raftlock._process import this_process
 from raftlock._proto import plain_pb2
 from raftlock._proto import session_pb2 as pb
@@ -107,7 +107,7 @@ def await_releases(socket: str, name: str, owner: str, seconds: float) -> None:
     """
     running = _releases.get((this_process(), socket, name, owner))
     if running and futures.wait(running.copy(), min(seconds, threading.TIMEOUT_MAX)).not_done:
-        raise WaitTimeout(
+        raise timed_out(
             f"an earlier release of {name!r} by {owner!r} has no answer yet from the agent at {socket}"
         )
 

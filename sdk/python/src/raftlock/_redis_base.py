@@ -19,6 +19,7 @@ from raftlock._client import Client
 from raftlock._clock import SECOND, boottime, to_seconds
 from raftlock._core.ttls import TTL_MAX, TTL_MIN
 from raftlock._errors import (
+    BusyError,
     ForkedError,
     HeldError,
     InvalidError,
@@ -138,11 +139,8 @@ class Attempt:
     @contextlib.contextmanager
     def unless_held(self) -> Iterator[None]:
         """Suppress the errors that only say that somebody else holds the lock."""
-        try:
+        with contextlib.suppress(BusyError):
             yield
-        except RaftLockError as err:
-            if not isinstance(err, HeldError) and not err.queued:
-                raise
 
     def take_renewed(self, client: Client | AsyncClient) -> Any:
         """Take the lock in a session. Return the result of client.lock or client.try_lock."""

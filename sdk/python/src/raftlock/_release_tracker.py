@@ -8,7 +8,7 @@ from datetime import timedelta
 
 from raftlock._checks import check_ask
 from raftlock._clock import to_seconds
-from raftlock._errors import InvalidError, WaitTimeout
+from raftlock._errors import InvalidError, timed_out
 from raftlock._watch import Change
 
 
@@ -60,5 +60,5 @@ class ReleaseTracker:
     def result(self) -> bool:
         """Return `released` after the watch has ended. Raises WaitTimeout if the holders were never known."""
         if self._asked is None:
-            raise WaitTimeout(f"ask for {self._lock!r}: the agent did not say who holds the lock")
+            raise timed_out(f"ask for {self._lock!r}: the agent did not say who holds the lock")
         return self.released

@@ -9,7 +9,9 @@ from raftlock._errors import (
     NotFoundError,
     NotWaitingError,
     SessionEndedError,
-    WaitTimeout,
+    UnavailableError,
+    also,
+    timed_out,
 )
 from raftlock._event import Event
 from raftlock._lock import Lock, Steps
@@ -44,7 +46,7 @@ class Requeue:
     def should_retry(self, err: BaseException, handles: list[Lock]) -> bool:
         """Whether to try again after an attempt with these handles failed with err.
 
-        If a lost lock prevents that, its name is added to err.
+        If a lost lock prevents that, err gets its name and becomes a LostError.
         """
         cause = err
         while isinstance(cause, _LEASE_ENDS) and cause.__cause__ is not None:
@@ -58,6 +60,8 @@ class Requeue:
             if lost := _just_lost(session):
                 name_lost_lock(err, lost)
                 return False
+        if not allowed and not isinstance(err, LostError):
+            also(UnavailableError, err)
         return allowed
 
     def check_outer_locks(self) -> None:
@@ -85,8 +89,9 @@ class Requeue:
             yield Event(), 0  # that lock's async with block cancels the task first, and raises LostError
             raise name_lost_lock(err, lost)
         if self.left() == 0 and self._one_try_left() == 0:
-            late = WaitTimeout(f"lock {name!r}: the lease ended during the wait", applied="unknown")
-            late.undone, late.queued = True, self._was_queued
+            detail = f"lock {name!r}: the lease ended during the wait"
+            late = timed_out(detail, applied="unknown", queued=self._was_queued)
+            late.undone = True
             raise late from err
         self._retried = err
         yield Event(), REQUEUE_PAUSE

@@ -15,10 +15,12 @@ from google.rpc import error_details_pb2, status_pb2
 from raftlock._errors import (
     DeniedError,
     RaftLockError,
+    UnavailableError,
     UnnamedError,
     UnsupportedError,
-    WaitTimeout,
+    also,
     error_for_name,
+    timed_out,
 )
 from raftlock._rpc import DEADLINE_EXCEEDED, UNAVAILABLE, UNIMPLEMENTED, RpcError
 
@@ -58,17 +60,15 @@ def socket_denied(err: PermissionError, where: str) -> DeniedError:
     """Make the error for a user who may not open the socket. Trying again does not help then."""
     denied = DeniedError(
         f"connect to {where}: {err.strerror};"
-        " this process probably lacks the group that owns the socket (ls -lL shows it):"
-        " if that group is only for locks, add the user to it and log in again."
-        " A change of user can drop the group, so start a server as its user, as with systemd's User=."
-        " For gunicorn, setpriv --clear-groups gunicorn --user USER --group raftlock works too:"
+        " this process lacks the socket's group, or may not enter its directory,"
+        " or a security module refuses it:"
         " see docs/operate.md#permission-denied-on-the-socket"
     )
     denied.__cause__ = err
     return denied
 
 
-def call_error(err: RpcError, doing: str, path: str, obstacle: str) -> RaftLockError:
+def call_error(err: RpcError, doing: str, path: str, obstacle: str, repeated: bool = False) -> RaftLockError:
     """Make the error for a failed call.
 
     If the agent gave no reason, it is a WaitTimeout (no connection, or no answer in time), an
@@ -77,11 +77,17 @@ def call_error(err: RpcError, doing: str, path: str, obstacle: str) -> RaftLockE
     info = _error_info(err)
     if info is not None:
         applied = "no" if info.metadata.get("applied") == "no" else "unknown"
-        return error_for_name(info.reason, f"{doing}: {err.text}", applied=applied)
+        drained = info.metadata.get("cause") == "DRAINED"
+        text = err.text
+        if repeated and "problem" in info.metadata:  # its "applied: no" is true only of the last attempt
+            text = "; ".join(filter(None, [info.metadata["problem"], info.metadata.get("advice")]))
+        refusal = error_for_name(info.reason, f"{doing}: {text}", applied=applied, drained=drained)
+        late = info.reason == "CANCELLED" and err.status == DEADLINE_EXCEEDED
+        return also(UnavailableError, refusal) if late else refusal
     if err.status == DEADLINE_EXCEEDED:  # this attempt has connected, unlike the one that met the obstacle
-        return WaitTimeout(f"{doing}: no answer from the agent at {path}")
+        return timed_out(f"{doing}: no answer from the agent at {path}")
     if obstacle:
-        return WaitTimeout(f"{doing}: no connection to the agent at {path}: {obstacle}")
+        return timed_out(f"{doing}: no connection to the agent at {path}: {obstacle}")
     if err.status == UNIMPLEMENTED:
         why = wrong_socket(err) or "this host's agent runs an older release"
         return UnsupportedError(f"{doing}: {why}")

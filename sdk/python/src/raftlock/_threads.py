@@ -21,7 +21,7 @@ from typing import Any, TypeVar
 from weakref import WeakValueDictionary
 
 from raftlock._abort import Abort
-from raftlock._errors import WaitTimeout
+from raftlock._errors import timed_out
 from raftlock._mutex import new_mutex
 from raftlock._process import this_process
 from raftlock._timeouts import ONE_TRY, time_limit
@@ -84,7 +84,7 @@ class Pool:
                 loop.call_later(min(left, ONE_TRY), expire)
             elif self._dequeue(future) and future.set_running_or_notify_cancel():
                 future.set_exception(
-                    WaitTimeout(f"{doing}: the agent has not answered {self._size} earlier calls")
+                    timed_out(f"{doing}: the agent has not answered {self._size} earlier calls")
                 )
 
         if self._threads >= self._size:  # else the call has a thread of its own

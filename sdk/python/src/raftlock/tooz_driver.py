@@ -40,12 +40,11 @@ from raftlock._adapting import Holds, as_text, current_caller
 from raftlock._client import DEFAULT_TTL, Client
 from raftlock._clock import to_seconds
 from raftlock._errors import (
+    BusyError,
     DeniedError,
-    HeldError,
     InvalidError,
     LostError,
     RaftLockError,
-    SessionEndedError,
 )
 from raftlock._lock import Lock as Handle
 
@@ -128,10 +127,8 @@ class Lock(locking.Lock):
                     held = client.lock(self._text, shared=shared, timeout=limit)
                 else:
                     held = client.try_lock(self._text, shared=shared, timeout=_AGENT_TIMEOUT)
-            except RaftLockError as err:
-                if isinstance(err, HeldError) or err.queued:
-                    return False
-                raise
+            except BusyError:
+                return False
         self._holds.add(current_caller(), held)
         return True
 
@@ -144,7 +141,7 @@ class Lock(locking.Lock):
         with _errors_of_tooz():
             try:
                 held.release()
-            except (LostError, SessionEndedError):
+            except LostError:
                 return False
         return True
 

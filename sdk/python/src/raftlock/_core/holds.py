@@ -100,7 +100,7 @@ class Holds:
             return ""
         return (
             f"this process stalled for at least {self._stall / SECOND:.1f} s, with a TTL of"
-            f" {ttl / SECOND:g} s (a call held the GIL, or the process or its host was paused)"
+            f" {ttl / SECOND:g} s (a call held the GIL, or the process was paused or got no CPU time)"
         )
 
     def shorten(self, deadline: int) -> None:
