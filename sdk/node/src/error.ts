@@ -1,8 +1,15 @@
-/** A refused request or a lost lock. */
+const UNAVAILABLE = ['TIMEOUT', 'NO_LEADER', 'NO_QUORUM', 'QUEUE_FULL', 'RATE_LIMITED'];
+
+/** For errors that tell work to stop before its lock ends: whether the lock is still held. */
+const stillHeld = new WeakMap<RaftLockError, () => boolean>();
+
+/** A refused request or a lost lock. Most programs need only `busy`, `unavailable` and `lost`. */
 export class RaftLockError extends Error {
   override readonly name = 'RaftLockError';
   /** For a TIMEOUT: the request had reached the lock's queue, so the lock was busy. Otherwise it had no answer. */
   queued = false;
+  /** This host's agent is being drained, and refuses new locks. The reason is then QUEUE_FULL. */
+  drained = false;
 
   /** @param reason LOST, RELEASED, TIMEOUT, CLOSED, or the agent's reason, such as DENIED. */
   constructor(
@@ -11,6 +18,28 @@ export class RaftLockError extends Error {
   ) {
     super(message);
   }
+
+  /** Somebody holds the lock: the wait has timed out in its queue. */
+  get busy(): boolean {
+    return this.queued || this.reason === 'HELD';
+  }
+
+  /** The agent or the cluster cannot serve the call now, and the lock may be free. Try later, or on another host. */
+  get unavailable(): boolean {
+    return !this.queued && UNAVAILABLE.includes(this.reason);
+  }
+
+  /** The lock is lost. After a revocation or close(), this is false for as long as the work still holds the lock. */
+  get lost(): boolean {
+    return this.reason === 'LOST' && !stillHeld.get(this)?.();
+  }
+}
+
+/** Returns the error that tells work to stop, although its lock may still be held. */
+export function aboutToBeLost(message: string, isHeld: () => boolean): RaftLockError {
+  const error = new RaftLockError('LOST', message);
+  stillHeld.set(error, isHeld);
+  return error;
 }
 
 // A process can have several copies of this class: Next.js puts one into each bundle, while one client serves them all.
@@ -77,8 +106,7 @@ export function unreachable(path: string, code: string | undefined): string {
 /** Returns the message for a socket that this process may not open. */
 export function socketDenied(path: string): string {
   return (
-    `this user may not open ${path}; this process probably lacks the group that owns the socket (ls -lL shows it): ` +
-    'if that group is only for locks, add the user to it and log in again. A change of user can drop the group: ' +
-    'see docs/operate.md#permission-denied-on-the-socket'
+    `this user may not open ${path}; this process lacks the socket's group, or may not enter its directory, ` +
+    'or a security module refuses it: see docs/operate.md#permission-denied-on-the-socket'
   );
 }

@@ -73,13 +73,14 @@ export class Request {
     if (monotonic() < this.timeoutAt) this.queued = undefined;
   }
 
-  end(reason: string, what: string): void {
+  end(reason: string, what: string, cause?: string): void {
     this.#endKeeping?.();
     this.#endKeeping = undefined;
     if (this.error) return;
     if (reason === 'RELEASED') this.#site.forget(); // to format a stack takes longer than all else in an unlock
     this.error = this.#failure(reason, what);
     this.error.queued = reason === 'TIMEOUT' && this.queued !== undefined;
+    this.error.drained = cause === 'DRAINED';
     this.#site.forget();
     this.markDecided();
     abortSoon(this.over, this.error);

@@ -1,6 +1,6 @@
 // Runs the application's work under a lock, as docs/work.md describes it.
 import { callAs, callers, forgetCaller } from './callers.js';
-import { lostAfterWork, RaftLockError, rethrow } from './error.js';
+import { aboutToBeLost, lostAfterWork, rethrow } from './error.js';
 import { finish, type Outcome } from './lazy.js';
 import { Lock } from './lock.js';
 import type { Request } from './request.js';
@@ -28,11 +28,14 @@ class Run {
     this.markFinished = resolve;
   });
 
-  constructor(readonly hold: Request) {}
+  constructor(
+    readonly hold: Request,
+    private readonly isHeld: () => boolean,
+  ) {}
 
   /** Aborts the work's signal, although the lock may still be valid. */
   tell(why: string): void {
-    this.hold.over.abort(new RaftLockError('LOST', why));
+    this.hold.over.abort(aboutToBeLost(why, this.isHeld));
   }
 }
 
@@ -85,7 +88,7 @@ export class Works {
 
   /** Runs the work, and then unlocks. Each of the stops also aborts the lock's signal. */
   async run<T>(lock: Lock, stops: Signal[], work: () => Promise<T>): Promise<T> {
-    const run = new Run(Lock.holdOf(lock));
+    const run = new Run(Lock.holdOf(lock), lock.valid.bind(lock));
     this.#running.add(run);
     if (this.#closing) run.tell(run.hold.describe(CLOSED)); // close() came between the grant and this call
     try {

@@ -167,6 +167,15 @@ test('after a revocation or close, withLock rejects with LOST only if the work h
     client.withLock('told', (lock) => revoke(lock) && aborted(lock.signal)),
     { reason: 'LOST', message: /revoked/ },
   );
+  const revoked = await client
+    .withLock('still held', async (lock) => {
+      revoke(lock);
+      await aborted(lock.signal);
+      assert.deepEqual([lock.valid(), lock.signal.reason.lost], [true, false]);
+      throw lock.signal.reason;
+    })
+    .catch((error) => error);
+  assert.equal(revoked.lost, true);
   const both = Promise.allSettled([
     client.withLock('heeds', (lock) => aborted(lock.signal)),
     client.withLock('finishes', async (lock) => {

@@ -24,9 +24,8 @@ import java.util.Queue;
  */
 final class Connection implements AutoCloseable {
   static final String DENIED_ADVICE =
-      "; this process probably lacks the group that owns the socket (ls -lL shows it): if that"
-          + " group is only for locks, add the user to it and log in again. A change of user can"
-          + " drop the group: see docs/operate.md#permission-denied-on-the-socket";
+      "; this process lacks the socket's group, or may not enter its directory, or a security"
+          + " module refuses it: see docs/operate.md#permission-denied-on-the-socket";
 
   private static final String HOST_SOCKET = "/run/raftlock.sock";
   private static final String POD_SOCKET = "/run/raftlock/raftlock.sock";

@@ -48,6 +48,7 @@ final class Request {
   volatile boolean needsTaker; // only the thread that took it can unlock it
   volatile String whyQueued; // null until the request has reached the lock's queue
   volatile boolean isRevoked;
+  volatile boolean drained; // a drain has refused it
   volatile boolean kept; // a close has ended the handle, but work may still be inside the lock
   volatile String endReason; // null until the wait or the hold is over
   private String endMessage;
@@ -195,7 +196,7 @@ final class Request {
 
   RaftLockException failure() {
     boolean queued = whyQueued != null && "TIMEOUT".equals(endReason);
-    return new RaftLockException(endReason, endMessage, queued);
+    return new RaftLockException(endReason, endMessage, queued, drained);
   }
 
   private void warn(String what) {

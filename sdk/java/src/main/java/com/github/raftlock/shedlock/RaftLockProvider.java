@@ -173,7 +173,7 @@ public final class RaftLockProvider implements ExtensibleLockProvider {
         extended = true;
         return Optional.of(new TaskLock(run));
       } catch (RaftLockException e) {
-        if (e.reason().equals("LOST") || e.reason().equals("NOT_HELD")) {
+        if (e.lost()) {
           return Optional.empty();
         }
         LOG.log(Level.WARNING, e.getMessage()); // KeepAliveLockProvider hides it, and stops
