@@ -70,7 +70,8 @@
 // election. At the end it prints "ended CALL OUTCOME", with "ok", "timeout", "session ended", "lost" or any other error.
 //
 // The direct calls (see the type calls) have priority 3 and the metadata command=CALL. Before such a call ends
-// with a timeout, the waiter prints "timeout CALL queued MESSAGE", or the same with "unanswered".
+// with a timeout, the waiter prints "timeout CALL queued MESSAGE", or the same with "unanswered". Before any call
+// ends with the client's error, it prints "checks CALL", and which of busy, unavailable, lost and drained that error is.
 //
 // A call named CALL-in-OUTER first takes the lock outer/CALL-in-OUTER, and holds it while it waits. OUTER is "lock"
 // for a lock of the same session, and "other" for one of a second client. The outcome is that of the inner call.

@@ -65,6 +65,7 @@ func TestGoWaits(t *testing.T) {
 		tries:     []string{"TryLock"},
 		loops:     []string{"Campaign-loop", "Run-loop", "Named-loop", "Locker-loop"},
 		direct:    direct,
+		steadfast: []string{"Campaign", "Run", "Locker"},
 		fragile:   append([]string{"Lock-in-lock", "Lock-in-other", "LockAll-in-lock", "Campaign-in-lock", "Run-in-lock"}, ownSession...),
 	})
 }

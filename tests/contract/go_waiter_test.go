@@ -18,6 +18,9 @@ import (
 // waiterPriority is the priority of all waiters' direct calls.
 const waiterPriority = 3
 
+// goChecks has the errors that tell what kind of failure a call had. It is empty for a release's client.
+var goChecks map[string]error
+
 // goWaiter is also compiled with the clients of releases, so this file uses no other file of the package.
 func goWaiter(ttl time.Duration) {
 	clients, returning := map[string]*raftlock.Client{}, make(chan struct{})
@@ -46,9 +49,21 @@ func goWaiter(ttl time.Duration) {
 			if e, ok := errors.AsType[*raftlock.Error](err); ok && errors.Is(err, context.DeadlineExceeded) {
 				fmt.Println("timeout", name, goTimeoutKind(e), err)
 			}
+			if err != nil {
+				fmt.Println("checks", name, goPassedChecks(err))
+			}
 			fmt.Println("ended", name, goOutcome(err))
 		}()
 	}
+}
+
+func goPassedChecks(err error) (passed string) {
+	for check, target := range goChecks {
+		if errors.Is(err, target) {
+			passed += check + " "
+		}
+	}
+	return passed
 }
 
 func goTimeoutKind(e *raftlock.Error) string {

@@ -28,6 +28,7 @@ var pythonCalls = calls{
 	unlimited: withAsync("run"),
 	tries:     withAsync("try_lock"),
 	direct:    withAsync("lock", "shared", "permit", "lock_all"),
+	steadfast: withAsync("campaign", "run"),
 	fragile:   withAsync("lock-in-lock"),
 	loops:     slices.Concat(pollingLoops, withAsync("run-loop"), []string{"tooz-loop"}),
 	jobs:      withAsync("scheduled"),

@@ -21,8 +21,8 @@ func TestRunWaits(t *testing.T) {
 	p.release, _ = released.Compared(t)
 	all := []string{"run", "shared", "permit"}
 	checkWaits(t, p, nil, calls{
-		unlimited: all, direct: all,
-		only: slices.Concat(retries, []string{"restart", "agent-stopped", "cut-off", "begin-cut-off", "begin-agent-down"}),
+		unlimited: all, direct: all, steadfast: all,
+		only: slices.Concat(retries, []string{"restart", "agent-stopped", "cut-off", "begin-cut-off", "begin-agent-down", "drain"}),
 	})
 }
 

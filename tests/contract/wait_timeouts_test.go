@@ -60,6 +60,7 @@ func (t *waitTrial) expectTimeouts(want string) {
 		}
 		t.expectCell(name, got, want)
 	}
+	t.expectChecks(t.calls.direct, map[string]string{"queued": "busy", "unanswered": "unavailable"}[want])
 }
 
 // expectHolderNamed checks the messages. Python's asyncio client is exempt: on a busy host it names nobody.

@@ -23,7 +23,8 @@ type calls struct {
 	loops     []string // they take their lock again, with the same object, when they have lost it
 	jobs      []string // they run a scheduled job, whose lease outlasts every fault
 
-	direct []string // those of the above that pass a priority and metadata, and get the client's own error
+	steadfast []string // those of the above that wait for the end of a drain
+	direct    []string // those of the above that pass a priority and metadata, and get the client's own error
 
 	group string   // names the subtests, if a client has several groups of calls
 	only  []string // their scenarios; nil for all
@@ -129,6 +130,7 @@ var waitScenarios = map[string]func(*waitTrial){
 	"job-ends-cut-off":    func(t *waitTrial) { t.endJobsIn(cutOff) },
 	"job-ends-agent-down": func(t *waitTrial) { t.endJobsIn(agentDown) },
 
+	"drain":    (*waitTrial).drain,
 	"timeouts": (*waitTrial).timeOut,
 	// A limit that began again with each session would never end.
 	"limit": func(t *waitTrial) {

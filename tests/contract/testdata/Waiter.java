@@ -141,6 +141,9 @@ public final class Waiter {
     } catch (InterruptedException e) {
       return name.equals("lead") ? "ok" : e;
     } catch (RaftLockException e) {
+      System.out.println(
+          "checks " + name + (e.busy() ? " busy" : "") + (e.unavailable() ? " unavailable" : "")
+              + (e.lost() ? " lost" : "") + (e.drained() ? " drained" : ""));
       if (!e.reason().equals("TIMEOUT")) {
         return e;
       }

@@ -50,6 +50,7 @@ for await (const line of createInterface({ input: process.stdin })) {
       (error) => {
         const timedOut = error.reason === 'TIMEOUT';
         if (timedOut) console.log('timeout', name, error.queued ? 'queued' : 'unanswered', error.message);
+        console.log('checks', name, ...['busy', 'unavailable', 'lost', 'drained'].filter((check) => error[check]));
         console.log('ended', name, timedOut ? 'timeout' : `${error}`);
       },
     );

@@ -35,10 +35,24 @@ def say(*words: object) -> None:
 
 
 @contextlib.contextmanager
+def checking(name: str) -> Iterator[None]:
+    try:
+        yield
+    except raftlock.RaftLockError as err:
+        # A release's client lacks some of these classes.
+        classes = {
+            c: getattr(raftlock, f"{c.title()}Error", ()) for c in ("busy", "unavailable", "lost", "drained")
+        }
+        say("checks", name, *(check for check, cls in classes.items() if isinstance(err, cls)))
+        raise
+
+
+@contextlib.contextmanager
 def reporting(name: str) -> Iterator[None]:
     outcome = "ok"
     try:
-        yield
+        with checking(name):
+            yield
     except TimeoutError as err:
         if isinstance(err, raftlock.RaftLockError):
             say("timeout", name, "queued" if err.queued else "unanswered", err)
