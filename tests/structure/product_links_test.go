@@ -50,6 +50,37 @@ func TestTheProductsLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
+// A status from an agent of 0.15.0 is shown as it came, and its users have copied its alerts and units.
+// These are the headings to which that release points, apart from the alerts' own.
+func TestTheLinksOfThePreviousReleaseLeadSomewhere(t *testing.T) {
+	for page, wanted := range map[string][]string{
+		"hosts.md":      {"remove-a-dead-host", "set-the-number-of-voters"},
+		"kubernetes.md": {"choose-a-layout"},
+		"monitoring.md": {"jobs-that-hang-or-do-not-run"},
+		"network.md":    {"detours"},
+		"operate.md": {
+			"a-majority-elects-no-leader", "a-voter-is-missing", "an-outdated-copy-of-the-only-voter",
+			"keys-and-certificates", "permission-denied-on-the-socket", "the-data-directory-was-deleted-or-moved-away",
+		},
+		"placement.md": {"spread-the-voters-over-machines"},
+		"recover.md": {
+			"data-that-cannot-be-used", "every-disk-is-lost", "if-the-old-cluster-returns",
+			"if-the-recovery-was-a-mistake", "no-agent-survives", "when-the-majority-is-lost",
+		},
+		"regions.md":         {"where-to-put-the-voters"},
+		"schedulers.md":      {"choose-the-minimum-time"},
+		"security.md":        {"certificates-of-your-own"},
+		"shell-reference.md": {"metadata"},
+	} {
+		have := anchors(t, filepath.Join(root, "docs", page))
+		for _, anchor := range wanted {
+			if !slices.Contains(have, anchor) {
+				t.Errorf("0.15.0 links to docs/%s#%s, which has no such heading", page, anchor)
+			}
+		}
+	}
+}
+
 func TestPlacesIn(t *testing.T) {
 	for text, want := range map[string][]place{
 		`see docs/hosts.md#add-a-host"`:            {{"hosts.md", "add-a-host"}},
