@@ -7,7 +7,10 @@ systemd-sysusers /usr/lib/sysusers.d/raftlock.conf
 # check: would the new agent accept this host's settings? It gets them as raftlock.service does.
 # systemd-run waits for a oneshot service. With --wait it would need D-Bus, which not all have.
 check() {
-	set -- --quiet --collect --service-type=oneshot --property=User=raftlock --property=EnvironmentFile=-/etc/raftlock/sidecar.env
+	set -- --quiet --collect --service-type=oneshot --property=EnvironmentFile=-/etc/raftlock/sidecar.env
+	for name in User Group SupplementaryGroups; do # a drop-in may change them
+		set -- "$@" "--property=$name=$(systemctl show --value --property="$name" raftlock.service)"
+	done
 	if [ -e /etc/credstore/raftlock.key ]; then
 		set -- "$@" --property=LoadCredential=raftlock.key:/etc/credstore/raftlock.key
 	fi

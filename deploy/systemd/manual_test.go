@@ -248,8 +248,7 @@ func (v voters) unreadableKeyIsReported() {
 		v.t.Errorf("with a readable key: %s", out)
 	}
 	h.must("chown", "root", "/etc/raftlock/key")
-	h.await(`warning: /etc/raftlock/key: the user raftlock cannot read it`, "raftlock-sidecar", "config", "check")
-	h.await(`sidecar.yaml: ok for root, but raftlock.service would fail`, "raftlock-sidecar", "config", "check")
+	h.await(`/etc/raftlock/key: the user raftlock cannot read it`, "sh", "-c", "! raftlock-sidecar config check 2>&1")
 	if _, err := h.run("systemctl", "restart", "raftlock"); err == nil {
 		v.t.Fatal("the agent started")
 	}

@@ -38,6 +38,8 @@ type flags struct {
 	auditLog  string
 	config    string
 	origins   origins
+	// besideFile has the settings whose path is relative to the settings file.
+	besideFile []string
 	// warnings describe settings that are valid but probably mistakes.
 	warnings []string
 }

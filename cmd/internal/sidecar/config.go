@@ -27,8 +27,11 @@ variables and file as for a start.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	check := &cobra.Command{
-		Use:               "check [flags]",
-		Short:             "Report all invalid settings (exit status 64)",
+		Use:   "check [flags]",
+		Short: "Report all invalid settings (exit status 64)",
+		Long: `Reports all invalid settings, with exit status 64. Run by root, it also fails if the user of
+raftlock.service cannot use a file that the service would open. A file that is named on the
+command line is a draft: only its content counts.`,
 		Example:           "  raftlock-sidecar config check --config ./sidecar.yaml",
 		Args:              noArguments,
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -37,17 +40,17 @@ variables and file as for a start.`,
 			if err != nil {
 				return err
 			}
-			f.opt.ServiceGroup = f.serviceGroup()
-			_, err = f.logger(cmd.ErrOrStderr())
-			err = errors.Join(err, f.useUnitsSocket(path), f.validate())
-			verdict := ": ok\n"
-			if f.warnOfDeniedFiles(cmd.Flags(), path) {
-				verdict = ": ok for root, but raftlock.service would fail\n"
+			var denied error
+			if s := f.findService(path); s != nil {
+				f.opt.ServiceGroup, denied = int(s.Gid), f.checkAccess(s, cmd.Flags(), path)
 			}
+			_, err = f.logger(cmd.ErrOrStderr())
+			err = errors.Join(err, f.useUnitsSocket(path), f.validate(), denied)
 			f.printWarnings(cmd.ErrOrStderr())
 			if err != nil {
 				return err
 			}
+			const verdict = ": ok\n"
 			read := slices.DeleteFunc([]string{path, f.opt.PolicyFile, f.opt.TenantPort.File}, func(file string) bool { return file == "" })
 			_, err = fmt.Fprint(cmd.OutOrStdout(), cmp.Or(strings.Join(read, verdict), "no file was read; flags and variables"), verdict)
 			return asFailure(err)

@@ -118,7 +118,7 @@ func (f *flags) resolveSocket(s *pflag.FlagSet, file, name string) error {
 // setting comes from that file, and otherwise against the working directory.
 func (f *flags) absolutePath(name, file, path string) (string, error) {
 	if !filepath.IsAbs(path) && file != "" && strings.HasPrefix(f.origins[name], file+":") {
-		path = filepath.Join(filepath.Dir(file), path)
+		path, f.besideFile = filepath.Join(filepath.Dir(file), path), append(f.besideFile, name)
 	}
 	return filepath.Abs(path)
 }

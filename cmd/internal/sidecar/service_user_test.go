@@ -1,42 +1,84 @@
 package sidecar
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/raftlock/raftlock/tests/needs"
 )
 
-// systemd reads a credential as root. The service has to read every other file itself.
-func TestCheckKnowsWhoReadsTheKey(t *testing.T) {
-	needs.Slow(t)
+func TestCheckFailsIfTheServiceCannotUseAFile(t *testing.T) {
 	if !needs.Root(t, "the check on behalf of the service's user") {
 		return
 	}
-	defer func(was string) { serviceUser = was }(serviceUser)
-	serviceUser = "nobody"
+	root, err := os.MkdirTemp("/tmp", "rl") // TMPDIR may be private
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(root)
+	defer func(was string) { systemdRoot = was }(systemdRoot)
+	systemdRoot = root
+	put := func(name, text string, mode os.FileMode) string {
+		path := filepath.Join(root, name)
+		if err := errors.Join(os.Chmod(root, 0o755), os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), mode), os.Chmod(path, mode)); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	put("usr/lib/systemd/system/raftlock.service", "[Service]\nUser=nobody\nStateDirectory=raftlock\nLogsDirectory=raftlock\nAmbientCapabilities=\n", 0o644)
+	put("run/systemd/system/other.service", "", 0o644)
 	store := t.TempDir()
 	key := keyIn(t, store, keyCredential)
-	policy := written(t, "rules:\n- who: anyone\n  may: take\n")
+	const rules = "rules:\n- who: anyone\n  may: take\n"
+	closed, forGroup := put("closed.yaml", rules, 0o600), put("group.yaml", rules, 0o640)
+	rootsLog := put("data/raft/raft.db", "", 0o644)
+	put("var/log/raftlock/audit.log", "", 0o600)
+	for _, dir := range []string{"data", "data/raft"} {
+		if err := os.Chmod(filepath.Join(root, dir), 0o777); err != nil {
+			t.Fatal(err)
+		}
+	}
+	draft := func(text string) []string { return []string{"--config", put("draft.yaml", text, 0o600)} }
 	for _, c := range []struct {
-		name       string
-		args       []string
-		unreadable string
+		name, settings, dropIn string
+		args                   []string
+		isDraft                bool
+		denied                 string
 	}{
-		{"a credential", nil, ""},
-		{"the same file as key-file", []string{"--key-file", key}, key},
-		{"a credential, and a policy that only root can read", []string{"--policy-file", policy}, policy},
+		{name: "a credential"},
+		{name: "the same file as key-file", settings: "key-file: " + key, denied: key},
+		{name: "a policy", settings: "policy-file: " + closed, denied: closed},
+		{name: "a draft of the policy", args: []string{"--policy-file", closed}},
+		{name: "a draft of the settings", settings: "zone: a", isDraft: true},
+		{name: "a file beside a draft", settings: "policy-file: closed.yaml", isDraft: true},
+		{name: "a file that a draft names", settings: "policy-file: " + closed, isDraft: true, denied: closed},
+		{name: "another agent's draft", settings: "socket: /run/other.sock\npolicy-file: " + closed, isDraft: true},
+		{name: "a new audit log", settings: "audit-log: " + root + "/audit.log", denied: root},
+		{name: "a directory that systemd hands over", settings: "audit-log: " + root + "/var/log/raftlock/audit.log"},
+		{name: "root's file in the data directory", settings: "data-dir: " + root + "/data", denied: rootsLog},
+		{name: "a drop-in with root", settings: "policy-file: " + closed, dropIn: "User=root"},
+		{name: "a drop-in without a user", settings: "policy-file: " + closed, dropIn: "User="},
+		{name: "a file of another group", settings: "policy-file: " + forGroup, denied: forGroup},
+		{name: "a drop-in with that group", settings: "policy-file: " + forGroup, dropIn: "SupplementaryGroups=root"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			verdict, warning := ": ok\n", ""
-			if c.unreadable != "" {
-				verdict = ": ok for root, but raftlock.service would fail\n"
-				warning = "warning: " + c.unreadable + ": the user nobody cannot read it"
+			put("etc/systemd/system/raftlock.service.d/user.conf", "[Service]\n"+c.dropIn+"\n", 0o644)
+			if !strings.HasPrefix(c.settings, "data-dir") {
+				c.settings += "\ndata-dir: " + root + "/var/lib/raftlock"
 			}
-			code, out, errs := try(map[string]string{credentialsVariable: store}, "", append([]string{"config", "check", "--expect", "1"}, c.args...)...)
-			got, _, _ := strings.Cut(errs, ", so raftlock.service would fail")
-			if code != 0 || !strings.HasSuffix(out, verdict) || got != warning {
-				t.Errorf("got status %d, %q and %q; want 0, %q and %q", code, out, errs, verdict, warning)
+			standard, args := put("sidecar.yaml", c.settings+"\n", 0o644), c.args
+			if c.isDraft {
+				args = draft(c.settings + "\n")
+			}
+			code, out, errs := try(map[string]string{credentialsVariable: store}, standard, append([]string{"config", "check", "--expect", "1"}, args...)...)
+			if c.denied == "" && (code != 0 || !strings.HasSuffix(out, ": ok\n")) {
+				t.Errorf("got status %d, %q and %q; want ok", code, out, errs)
+			}
+			if c.denied != "" && (code != 64 || out != "" || !strings.Contains(errs, c.denied+": the user nobody cannot ")) {
+				t.Errorf("got status %d, %q and %q; want 64 and an error about %s", code, out, errs, c.denied)
 			}
 		})
 	}

@@ -41,7 +41,7 @@ func (in installation) whatToDo(err error) string {
 	var network *net.OpError
 	switch {
 	case errors.As(err, &network) && strings.HasPrefix(network.Net, "tcp") && errors.Is(err, fs.ErrPermission):
-		return "\nports below 1024 need root: give a higher one"
+		return "\nports below 1024 need root or CAP_NET_BIND_SERVICE. SELinux, AppArmor or the unit's SocketBindDeny= can forbid any port"
 	case in.systemd && (errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)) && in.isAboutSocket(err, path):
 		return "\nsystemd has not passed this socket to the agent. After a change of a socket's unit, run: " +
 			"sudo systemctl restart raftlock.socket raftlock-admin.socket raftlock.service" +
@@ -80,8 +80,8 @@ func (in installation) storageCure(err error) string {
 	const lastResort = "\nOnly if the disk cannot be repaired, see \"Data that cannot be used\" in recover.md"
 	switch {
 	case errors.Is(err, syscall.EROFS) && in.systemd:
-		return "\nIf the kernel's log (dmesg) shows disk errors, repair the file system. If the disk itself is writable, the cause is the unit's" +
-			" ProtectSystem=strict: run sudo systemctl edit raftlock, and add under [Service]: ReadWritePaths=" + shell.Quote(in.dataDir) + lastResort
+		return "\nIf the kernel's log (dmesg) shows disk errors, repair the file system. Otherwise the disk was made read-only, or the unit's" +
+			" ProtectSystem=strict protects it. For the latter, run sudo systemctl edit raftlock, and add under [Service]: ReadWritePaths=" + shell.Quote(in.dataDir) + lastResort
 	case errors.Is(err, syscall.EROFS):
 		return "\nIf the kernel's log (dmesg) shows disk errors, repair the file system. Otherwise make its mount writable." +
 			" In a systemd unit, list the directory in ReadWritePaths=" + lastResort
@@ -124,7 +124,7 @@ func (in installation) readOnlyAdvice(path string) string {
 	if within(in.dataDir, path) || within(path, in.dataDir) { // the second is a parent that could not be created
 		dir = shell.Quote(in.dataDir)
 	}
-	advice := "\nunless the disk itself is read-only, the cause is the unit's ProtectSystem=strict." +
+	advice := "\nthe file system is read-only, or the unit's ProtectSystem=strict protects this path. For the latter:" +
 		fmt.Sprintf(" Create a directory that belongs to %s, run sudo systemctl edit raftlock, and add under [Service]: ReadWritePaths=%s", userName(in.uid), dir)
 	if path != "" && path == in.auditLog {
 		advice += "\nAn audit log in /var/log/raftlock needs no change of the unit"
@@ -139,7 +139,7 @@ func (in installation) permissionAdvice(path string) string {
 	if in.systemd {
 		return in.accessAdvice()
 	}
-	return "\nthis user may not write there. To try RaftLock out, give --dev. As a service, start it by its unit (sudo systemctl start raftlock)." +
+	return "\nthis user has no access there. To try RaftLock out, give --dev. As a service, start it by its unit (sudo systemctl start raftlock)." +
 		"\nOtherwise choose places that this user may write to, with " + in.placeFlags(path)
 }
 
