@@ -72,9 +72,12 @@ func (d *Server) notFounded(ctx context.Context, err error) error {
 			leader = "and this agent finds no leader in it; nothing was done; start that cluster's voters, and check raftlock status. " +
 				"If their disks are lost, see docs/recover.md#when-the-majority-is-lost"
 		}
-		return refusal(fmt.Sprintf("%v, %s", exists, leader))
+		return service.RefusalBecause(api.Cause_CAUSE_CLUSTER_EXISTS, fmt.Sprintf("%v, %s", exists, leader))
 	}
-	if errors.Is(err, membership.ErrNotFirstVoter) || errors.Is(err, membership.ErrOtherSettings) || errors.Is(err, membership.ErrNotFounded) {
+	if errors.Is(err, membership.ErrNotFirstVoter) || errors.Is(err, membership.ErrOtherSettings) || errors.Is(err, membership.ErrWrongSettings) {
+		return service.RefusalBecause(api.Cause_CAUSE_WRONG_SETTINGS, err.Error())
+	}
+	if errors.Is(err, membership.ErrNotFounded) {
 		return refusal(err.Error())
 	}
 	return service.Refusal(codes.Internal, api.Reason_REASON_UNSPECIFIED, err.Error())

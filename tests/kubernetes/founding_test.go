@@ -28,7 +28,7 @@ func TestWaitingVoters(t *testing.T) {
 	// Any first voter takes the command, and only once.
 	s.sh("agent raftlock-2 admin init --yes")
 	s.follow("kubernetes.md", "Check that it works")
-	s.refuses("agent raftlock-0 admin init --yes", "exit code 75")
+	s.refuses("agent raftlock-0 admin init --yes", "exit code 1")
 
 	first := s.status().ClusterID
 	s.sh(loseEveryVolume)
@@ -105,7 +105,7 @@ func TestNodesRememberAnUninstalledCluster(t *testing.T) {
 
 	s.installWaiting(values)
 	s.until("(agent raftlock-0 status || true) | grep 'no quorum'")
-	s.refuses("agent raftlock-0 admin init --yes", "exit code 75")
+	s.refuses("agent raftlock-0 admin init --yes", "exit code 1")
 	s.sh(uninstall)
 
 	for _, node := range s.nodes() {
