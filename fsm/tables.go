@@ -75,6 +75,16 @@ func (t *tables) LongestTTL() (longest uint64) {
 	return longest
 }
 
+// LocksOf calls f with the name of each lock that a session holds.
+func (t *tables) LocksOf(id ID, f func(lock string)) {
+	t.requestsOf(id, 0, func(req *request) bool {
+		if req.state == stateHolding {
+			f(req.lock)
+		}
+		return true
+	})
+}
+
 func (t *tables) request(id ID, seq uint64) *request {
 	k := t.keys
 	if k == nil {

@@ -58,7 +58,10 @@ func recovered(r *recovery.Result) *api.RecoverResponse {
 func lookedAt(r *recovery.Report, refusal string) *api.RecoverResponse {
 	out := &api.RecoverResponse{
 		Refusal: refusal, Missing: missing(r), Voters: uint32(r.Voters), LeaseLeftNanos: uint64(r.LeaseLeft), BelongsTo: r.ClusterID,
-		LocksHeld: uint64(r.LocksHeld), TokensAbove: r.LastNumber,
+		LocksHeld: uint64(r.LocksHeld), TokensAbove: r.LastNumber, MoreLongLeases: uint64(r.MoreLongLeases),
+	}
+	for _, l := range r.LongLeases {
+		out.LongLeases = append(out.LongLeases, &api.LongLease{Lock: l.Lock, Owner: l.Owner, Agent: l.Agent, TtlNanos: uint64(l.TTL)})
 	}
 	best := r.Best()
 	for _, a := range r.Agents {

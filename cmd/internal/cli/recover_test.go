@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
@@ -88,6 +91,52 @@ func TestRecoverSaysWhatItCannotKnow(t *testing.T) {
 		_, out, _ := typed(append([]string{"admin", "--admin-socket", socket, "recover"}, c.flags...)...)
 		if !strings.Contains(out, c.want) || strings.Contains(out, "at most") {
 			t.Errorf("with %q, it prints:\n%s\nwant %q, and no upper limit", c.flags, out, c.want)
+		}
+	}
+}
+
+func TestRecoverNamesTheLongLeases(t *testing.T) {
+	a, socket := startAgent(t)
+	left := whatIsLeft("")
+	left.MoreLongLeases, left.LongLeases = 2, []*raftlockv1.LongLease{
+		{Agent: "n2", TtlNanos: uint64(9 * time.Hour)},
+		{Lock: "freeze", Owner: "ci", TtlNanos: uint64(8 * time.Hour)},
+		{Owner: "ann", Agent: "n3", TtlNanos: uint64(time.Hour)},
+	}
+	const want = `The longest leases:
+  TTL 9h0m0s: a lease that is not in this host's copy of the locks; n2 knows of it
+  TTL 8h0m0s: freeze, held by ci
+  TTL 1h0m0s: any lock that ann on n3 has taken last; none is known
+  and 2 more, none of them longer
+`
+	for _, flag := range []string{"--json=false", "--json"} {
+		a.Lost(left)
+		if _, out, errs := typed("admin", "--admin-socket", socket, "recover", "--yes", flag); strings.Count(out+errs, want) != 1 {
+			t.Errorf("with %s, it prints:\n%s%s", flag, out, errs)
+		}
+	}
+}
+
+func TestInterruptedRecoveryTellsItsOutcome(t *testing.T) {
+	agent, socket := startAgent(t)
+	for _, c := range []struct {
+		socket string
+		now    *raftlockv1.RecoverResponse
+		want   string
+	}{
+		{socket, whatIsLeft(""), "interrupted; nothing was changed"},
+		{socket, whatIsLeft("n1 is already creating a new cluster"), "interrupted; the agent now says: n1 is already creating"},
+		{socket, &raftlockv1.RecoverResponse{BelongsTo: "child"}, "interrupted too late"},
+		{socket + ".gone", nil, "interrupted, and the outcome is unknown"},
+	} {
+		agent.Lost(c.now)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		cmd := &cobra.Command{}
+		cmd.SetContext(ctx)
+		a := &admin{socket: c.socket, timeout: time.Minute}
+		if err := a.makeCluster(cmd, &raftlockv1.RecoverRequest{Now: true}, whatIsLeft("")); err == nil || !strings.HasPrefix(err.Error(), c.want) {
+			t.Errorf("got %v, want %q", err, c.want)
 		}
 	}
 }
