@@ -196,7 +196,29 @@ func (s *Span) Holder() string {
 	if agent := Attribute(s.GetAttributes(), "raftlock.holder.agent"); agent != "" && !strings.HasSuffix(text, "@"+agent) {
 		text += " on " + agent
 	}
-	return fmt.Sprintf("%s (token %d)", text, token)
+	var trace []byte
+	for _, link := range s.GetLinks() {
+		if Attribute(link.GetAttributes(), "raftlock.link") == "holder" {
+			trace = link.GetTraceId()
+		}
+	}
+	return HolderName(text, token, s.HolderPID(), trace)
+}
+
+// HolderPID returns the process id of the lock's holder when the span began, or "".
+func (s *Span) HolderPID() string { return Attribute(s.GetAttributes(), "raftlock.holder.pid") }
+
+// HolderName names one hold. All workers of a host may have the same owner, so it adds the process
+// and the trace of the holder's acquire, if they are known.
+func HolderName(who string, token uint64, pid string, trace []byte) string {
+	text := fmt.Sprintf("%s (token %d", who, token)
+	if pid != "" {
+		text += ", pid " + pid
+	}
+	if len(trace) > 0 {
+		text += fmt.Sprintf(", trace %x", trace)
+	}
+	return text + ")"
 }
 
 // number returns 0 if the text is not a number.

@@ -76,6 +76,8 @@ const (
 	// HolderPID and HolderCommand are absent unless a read would show them.
 	HolderPID     = attribute.Key(key.SpanHolder + ".pid")
 	HolderCommand = attribute.Key(key.SpanHolder + ".command")
+	// PID is the process of a session that acquires. It is absent unless a read would show it.
+	PID = attribute.Key(key.SpanPrefix + "pid")
 	// Request is "acquire", "release" or "set_ttl".
 	Request = attribute.Key(key.SpanPrefix + "request")
 	// Link is an attribute of a span link that says what the link points to. Its only value is

@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"encoding/hex"
+	"slices"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -28,9 +29,17 @@ func (s *session) startSpans(e *entry, t *api.Trace) *uplink.Spans {
 		if e.lock != "" {
 			serve.SetAttributes(tracing.Lock.String(e.lock))
 		}
+		if a := command.AcquireOf(e.cmd); a != nil && !slices.ContainsFunc(a.Metadata, asksForAnonymity) {
+			if pid := s.holderOf(e).PID; pid != 0 {
+				serve.SetAttributes(tracing.PID.Int(int(pid)))
+			}
+		}
 	}
 	return uplink.NewSpans(ctx, s.host.cfg.Tracer, serve)
 }
+
+// asksForAnonymity reports whether p is the metadata of "raftlock run --anonymous".
+func asksForAnonymity(p *command.Pair) bool { return p.Key == "anonymous" && p.Value == "true" }
 
 // contextOf returns a context with the trace that the application sent, if it sent one. The context
 // only serves as a span's parent, and is never cancelled.

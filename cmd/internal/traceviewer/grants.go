@@ -69,12 +69,12 @@ func (r *receiver) grantsDuring(wait *spans.Span) []*grant {
 	return slices.DeleteFunc(slices.Clone(grants), func(g *grant) bool { return g.at >= ended })
 }
 
-// ownerOf returns the owner name of a grant's request. A session's request has none.
-func (r *receiver) ownerOf(g *grant) string {
+// callerOf returns who made a grant's request. A plain request has an owner name, and a session's has a process id.
+func (r *receiver) callerOf(g *grant) (owner, pid string) {
 	for _, received := range r.all[g.trace] {
 		if request := received.ScopeSpans[0].Spans[0]; string(request.GetSpanId()) == g.parent {
-			return spans.Attribute(request.GetAttributes(), "raftlock.owner")
+			return spans.Attribute(request.GetAttributes(), "raftlock.owner"), spans.Attribute(request.GetAttributes(), "raftlock.pid")
 		}
 	}
-	return ""
+	return "", ""
 }

@@ -42,10 +42,17 @@ func (r *receiver) namesOf(g *grant) (short, full string) {
 		return "holders of permits", "holders of permits"
 	case g.seenBy != nil:
 		_, who := g.seenBy.HeldBy()
-		return who, g.seenBy.Holder()
+		return withPID(who, g.seenBy.HolderPID()), g.seenBy.Holder()
 	}
-	owner := r.ownerOf(g)
-	return cmp.Or(owner, g.agent), fmt.Sprintf("%s on %s (token %d)", cmp.Or(owner, "a client"), g.agent, g.token)
+	owner, pid := r.callerOf(g)
+	return withPID(cmp.Or(owner, g.agent), pid), spans.HolderName(cmp.Or(owner, "a client")+" on "+g.agent, g.token, pid, []byte(g.trace))
+}
+
+func withPID(who, pid string) string {
+	if pid == "" {
+		return who
+	}
+	return who + ", pid " + pid
 }
 
 // blockers are those whom an acquire waited for.

@@ -26,7 +26,7 @@ func TestTheLongestHolderIsBlamed(t *testing.T) {
 	scope := restarted.ResourceSpans[0].ScopeSpans[0]
 	scope.Spans[1].EndTimeUnixNano = 11e9
 	scope.Spans = append(scope.Spans, &otlp.Span{TraceId: []byte("ann"), SpanId: []byte("sdk"), ParentSpanId: []byte("r"), Name: "wait", StartTimeUnixNano: 10e9, EndTimeUnixNano: 30e9})
-	const second = "ben on n3 (token 8), the longest of 2 holders"
+	const second = "ben on n3 (token 8, trace 62656e), the longest of 2 holders"
 	for _, c := range []struct {
 		name       string
 		own, other *otlp.TracesData
@@ -38,7 +38,7 @@ func TestTheLongestHolderIsBlamed(t *testing.T) {
 		{"a tenant", ofTenant, ben(11, "exclusive"), second},
 		{"a grant after the timeout", annWaited("", "1", "exclusive"), ben(31, "exclusive"), "cho (token 7)"},
 		{"an untraced waiter", annWaited("9", "2", "exclusive"), nil, "cho (token 7) or an earlier waiter"},
-		{"two of three are untraced", annWaited("11", "4", "exclusive"), ben(11, "exclusive"), "ben on n3 (token 8) or 2 earlier waiters"},
+		{"two of three are untraced", annWaited("11", "4", "exclusive"), ben(11, "exclusive"), "ben on n3 (token 8, trace 62656e) or 2 earlier waiters"},
 		{"readers", annWaited("9", "1", "shared"), nil, "readers (token 7)"},
 		{"readers after a writer", annWaited("9", "2", "exclusive"), ben(11, "shared"), "readers (token 8), the longest of 2 holders"},
 		{"permits", annWaited("9", "2", "permit"), ben(11, "permit"), "holders of permits"},
@@ -50,6 +50,26 @@ func TestTheLongestHolderIsBlamed(t *testing.T) {
 		if got := r.behind(spans.Trees(c.own.ResourceSpans)[0]); got != c.want {
 			t.Errorf("%s: behind %q, want %q", c.name, got, c.want)
 		}
+	}
+}
+
+// All workers of a host have one owner.
+func TestHoldersAreNamedByProcessAndTrace(t *testing.T) {
+	own := waited("ann", "n2", 10, 30, "9", "position", "2", "holder.token", "7", "holder.owner", "uid:0@n1", "holder.agent", "n1", "holder.pid", "41")
+	own.ResourceSpans[0].ScopeSpans[0].Spans[1].Links = []*otlp.Span_Link{{TraceId: []byte{0xab}, Attributes: attributes("link", "holder")}}
+	next := waited("\xcd", "n1", 9, 20, "8")
+	next.ResourceSpans[0].ScopeSpans[0].Spans[0].Attributes = attributes("lock", "deploy", "pid", "42")
+	r := &receiver{}
+	r.add(own, time.Now())
+	r.add(next, time.Now())
+	var got []string
+	for _, p := range r.blockersOf(spans.Trees(own.ResourceSpans)[0]).holders {
+		short, full := r.namesOf(p.grant)
+		got = append(got, short, full)
+	}
+	want := []string{"n1, pid 41", "uid:0@n1 (token 7, pid 41, trace ab)", "n1, pid 42", "a client on n1 (token 8, pid 42, trace cd)"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -85,7 +105,7 @@ func TestShortHoldersOfALongQueueAreSummedUp(t *testing.T) {
 	got := r.drawings()[0]
 	const s = time.Second
 	want := []holding{{0, "49 holders", 0, 49 * s}, {50, "w50", 49 * s, 149 * s}, {0, "450 holders", 149 * s, 599 * s}}
-	if !slices.Equal(got.Holders, want) || got.Behind != "w50 on n1 (token 50), the longest of 500 holders" {
+	if !slices.Equal(got.Holders, want) || got.Behind != "w50 on n1 (token 50, trace 773530), the longest of 500 holders" {
 		t.Errorf("behind %s: %v", got.Behind, got.Holders)
 	}
 }

@@ -202,7 +202,7 @@ func TestPage(t *testing.T) {
 	if err := json.Unmarshal([]byte(get("/"+s.secret+"/acquires")), &all); err != nil {
 		t.Fatal(err)
 	}
-	if len(all) != 2 || all[0].Lock != "deploy" || all[0].Behind != "ben on n3 (token 8), the longest of 2 holders" || all[0].Waited != 20*time.Second || len(all[0].Steps) != 2 {
+	if len(all) != 2 || all[0].Lock != "deploy" || all[0].Behind != "ben on n3 (token 8, trace 62656e), the longest of 2 holders" || all[0].Waited != 20*time.Second || len(all[0].Steps) != 2 {
 		t.Fatalf("%+v", all)
 	}
 	want := []holding{{7, "n1", 0, 5 * time.Second}, {8, "ben", 5 * time.Second, 20 * time.Second}}
