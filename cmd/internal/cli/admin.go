@@ -194,7 +194,7 @@ func (a *admin) forceRelease(cmd *cobra.Command, appSocket string, req *raftlock
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: token %d is revoked, but a holder without a session cannot be notified; "+
 			"it cannot renew, and the lock is free when its lease ends, or at once with --now\n", quoteName(req.GetLock()), resp.GetToken())
 	default:
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: the holder of token %d was told; the lock is free when it stops, or when its lease ends\n",
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: token %d is revoked; the lock is free when its holder hears of that and stops, or when its lease ends\n",
 			quoteName(req.GetLock()), resp.GetToken())
 	}
 	if err == nil && !a.json && left >= longLease {

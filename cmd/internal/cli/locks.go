@@ -78,7 +78,7 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 	}
 	if l.Holders > 1 || l.Shared || l.Permit != nil {
 		for _, h := range l.HeldBy {
-			text := holderText(h)
+			text := holderText(l, h)
 			if l.Shared && h.Session != "" { // shared holders all have the same token
 				text += ", session " + h.Session
 			}
@@ -88,8 +88,12 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 		if process := processText(l.HeldBy[0]); process != "" {
 			fmt.Fprintf(&b, "process:  %s\n", process)
 		}
-		if other := waitsForText(l.HeldBy[0]); other != "" {
-			fmt.Fprintf(&b, "waits:    for %s\n", plain(other))
+		switch h := l.HeldBy[0]; h.WaitsFor {
+		case "":
+		case l.Name:
+			fmt.Fprintf(&b, "waits:    %s\n", waitsText(l, h))
+		default:
+			fmt.Fprintf(&b, "waits:    for %s (this or another call of its process)\n", plain(waitsForText(h)))
 		}
 	}
 	fmt.Fprintf(&b, "waiters:  %d\n", l.Waiters)
@@ -232,7 +236,7 @@ func severalText(l raftlock.LockInfo) string {
 }
 
 // holderText describes one of several holders.
-func holderText(h raftlock.Holder) string {
+func holderText(l raftlock.LockInfo, h raftlock.Holder) string {
 	text := who(h.Owner, h.Session, h.Agent) + fmt.Sprintf(", token %d", h.Token)
 	if h.Permit != nil {
 		text += fmt.Sprintf(", permit %d", *h.Permit)
@@ -243,8 +247,8 @@ func holderText(h raftlock.Holder) string {
 	if process := processText(h); process != "" {
 		text += ", " + process
 	}
-	if other := waitsForText(h); other != "" {
-		text += ", waits for " + other
+	if h.WaitsFor != "" {
+		text += ", " + waitsText(l, h)
 	}
 	return text
 }
@@ -265,9 +269,21 @@ func processText(h raftlock.Holder) string {
 	return ""
 }
 
-// waitsForText names the other lock that a holder is waiting for, and that lock's holder.
+// waitsText describes a wait in the session of a holder of l. The agent does not know whether the holder's own
+// work waits, or an independent call.
+func waitsText(l raftlock.LockInfo, h raftlock.Holder) string {
+	switch {
+	case h.WaitsFor != l.Name:
+		return "its process waits for " + waitsForText(h)
+	case h.Session == "":
+		return "another acquire of this owner waits for this lock"
+	}
+	return "another call of this process waits for this lock"
+}
+
+// waitsForText names the lock that a holder's session waits for, and that lock's holder.
 func waitsForText(h raftlock.Holder) string {
-	if h.WaitsFor == "" || h.WaitsForOwner == "" {
+	if h.WaitsForOwner == "" {
 		return quoteName(h.WaitsFor)
 	}
 	return quoteName(h.WaitsFor) + ", held by " + quoteName(h.WaitsForOwner)

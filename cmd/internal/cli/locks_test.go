@@ -31,3 +31,23 @@ func TestAgeAndPID(t *testing.T) {
 		}
 	}
 }
+
+// The agent knows only that the holder's session waits. A slow holder beside a queued call is no deadlock.
+func TestHolderIsNotSaidToWaitForItsOwnLock(t *testing.T) {
+	for _, c := range []struct {
+		session string
+		shared  bool
+		want    string
+	}{
+		{"ab", false, "\nwaits:    another call of this process waits for this lock\n"},
+		{"ab", true, ", another call of this process waits for this lock, session ab\n"},
+		{"", false, "\nwaits:    another acquire of this owner waits for this lock\n"},
+	} {
+		var out strings.Builder
+		holder := raftlock.Holder{Owner: "ann", Session: c.session, WaitsFor: "stock", WaitsForOwner: "ann"}
+		err := printLock(&out, raftlock.LockInfo{Name: "stock", Held: true, TTL: time.Second, Shared: c.shared, HeldBy: []raftlock.Holder{holder}})
+		if err != nil || !strings.Contains(out.String(), c.want) || strings.Contains(out.String(), "for stock") {
+			t.Errorf("got %v and\n%s\nwant %q", err, &out, c.want)
+		}
+	}
+}

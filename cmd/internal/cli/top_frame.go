@@ -217,7 +217,8 @@ func heldByText(l raftlock.LockInfo) string {
 			break
 		}
 	}
-	if i := slices.IndexFunc(l.HeldBy, func(h raftlock.Holder) bool { return h.WaitsFor != "" }); i >= 0 {
+	// A wait for this lock itself shows in the queue.
+	if i := slices.IndexFunc(l.HeldBy, func(h raftlock.Holder) bool { return h.WaitsFor != "" && h.WaitsFor != l.Name }); i >= 0 {
 		text += ", waits for " + quoteName(l.HeldBy[i].WaitsFor)
 	}
 	return text

@@ -79,15 +79,16 @@ function age(span) {
 }
 
 // Describes a holder: how long it has held the lock, what it waits for, and its process's state.
-function state(holder) {
-  const waits = holder.waits_for && `waits for ${holder.waits_for}${holder.waits_for_owner ? `, which ${holder.waits_for_owner} holds` : ''}`;
+function state(holder, name) {
+  const other = `waits for ${holder.waits_for}${holder.waits_for_owner ? `, which ${holder.waits_for_owner} holds` : ''}`;
+  const waits = holder.waits_for && (holder.waits_for === name ? 'another of its calls waits' : other);
   return [holder.held_for && `for ${age(holder.held_for)}`, waits, processes[holder.process]].filter(Boolean).map((text) => `, ${text}`).join('');
 }
 
 function drawWait(lock) {
   const e = make('li');
   const queue = make('div', 'queue');
-  for (const h of (lock.holders ?? [lock]).slice(0, queueMax)) queue.append(make('span', 'holder', who(h) + state(h)));
+  for (const h of (lock.holders ?? [lock]).slice(0, queueMax)) queue.append(make('span', 'holder', who(h) + state(h, lock.key)));
   const waiters = (lock.queue ?? []).slice(0, queueMax);
   for (const w of waiters) queue.append(make('span', '', who(w) + (w.pid ? `, pid ${w.pid}` : '') + (w.command ? ` (${w.command})` : '')));
   if (lock.waiters > waiters.length) queue.append(make('span', 'more', `and ${lock.waiters - waiters.length} more`));
