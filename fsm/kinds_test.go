@@ -24,7 +24,7 @@ func TestEveryKindIsApplied(t *testing.T) {
 		"revoke": `lock: "l"`, "reclaim": `lock: "l" how: HOW_ASK`, "elapse": elapse, "elapse_changed": "changes: 1 elapse {" + elapse + "}",
 		"plain_acquire": acquire, "plain_take": "acquire {" + acquire + "}", "long_plain_take": "acquire {" + acquire + "}",
 		"sole_plain_take": `acquire_id: "0123456789abcdef" acquire {` + acquire + "}",
-		"plain_renew":     plain + "ttl_nanos: 1000000000", "plain_release": plain, "plain_cancel": plain + `request_id: "r"`,
+		"plain_renew":     plain + "ttl_nanos: 1000000000", "plain_release": plain, "plain_exit": plain, "plain_cancel": plain + `request_id: "r"`,
 		"open": secret + agent + `ttl_nanos: 1000000000 identity: "u"`, "resume": secret + agent, "set_ttl": "ttl_nanos: 1000000000",
 		"join": secret + "process {}", "leave": "", "end": "", "acknowledge": "", "reconcile": "", "reconcile_page": "",
 		"acquire": `lock: "l"`, "take": `acquire {lock: "l"}`, "long_take": `acquire {lock: "l"}`, "release": hold, "cancel": "target: 1",

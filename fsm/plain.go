@@ -329,6 +329,16 @@ func (s *State) plainRelease(p *command.PlainRelease) *command.Result {
 	return r
 }
 
+// plainExit is a release that watchers see as the exit of the holder's process.
+func (s *State) plainExit(p *command.PlainRelease) *command.Result {
+	first := len(s.changes)
+	r := s.plainRelease(p)
+	if r.Code == command.Code_CODE_OK { // the hold's end comes before the grants to waiters
+		s.changes[first].Gone, s.changes[first].Reason = command.Gone_GONE_UNSPECIFIED, command.EndReason_END_REASON_EXITED
+	}
+	return r
+}
+
 // plainCancel cancels one request. If the request waits, its wait is removed. If it was
 // satisfied by a hold, it is removed from that hold, and the answer contains the token
 // of the hold.

@@ -264,6 +264,9 @@ func somePlain(d draw, s *State, lock string, token uint64) *command.Command {
 	case 0:
 		return &command.Command{Kind: &command.Command_PlainRenew{PlainRenew: &command.PlainRenew{Owner: owner, Lock: lock, Token: token, TtlNanos: ttl}}}
 	case 1:
+		if token%2 == 0 && len(lock)%2 == 0 {
+			return &command.Command{Kind: &command.Command_PlainExit{PlainExit: &command.PlainRelease{Owner: owner, Lock: lock, Token: token}}}
+		}
 		return &command.Command{Kind: &command.Command_PlainRelease{PlainRelease: &command.PlainRelease{Owner: owner, Lock: lock, Token: token}}}
 	case 2, 3:
 		return &command.Command{Kind: &command.Command_PlainCancel{PlainCancel: &command.PlainCancel{Owner: owner, Lock: lock, RequestId: pick(d, someRequests)}}}

@@ -132,6 +132,8 @@ func (s *State) carryOut(term uint64, c *command.Command) *command.Result {
 		return s.plainRenew(k.PlainRenew)
 	case *command.Command_PlainRelease:
 		return s.plainRelease(k.PlainRelease)
+	case *command.Command_PlainExit:
+		return s.plainExit(k.PlainExit)
 	case *command.Command_PlainCancel:
 		return s.plainCancel(k.PlainCancel)
 	case *command.Command_Open:

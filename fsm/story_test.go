@@ -473,6 +473,8 @@ func (y *story) parse(f []string) *command.Command {
 		}}
 	case "plain-release":
 		c.Kind = &command.Command_PlainRelease{PlainRelease: &command.PlainRelease{Owner: a[0], Lock: a[1], Token: num(a[2])}}
+	case "plain-exit":
+		c.Kind = &command.Command_PlainExit{PlainExit: &command.PlainRelease{Owner: a[0], Lock: a[1], Token: num(a[2])}}
 	case "plain-cancel":
 		c.Kind = &command.Command_PlainCancel{PlainCancel: &command.PlainCancel{Owner: a[0], Lock: a[1], RequestId: a[2]}}
 	case "plain-end", "plain-lose":

@@ -656,6 +656,7 @@ type Command struct {
 	//	*Command_ElapseChanged
 	//	*Command_SolePlainTake
 	//	*Command_RaiseTokens
+	//	*Command_PlainExit
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1039,6 +1040,15 @@ func (x *Command) GetRaiseTokens() *RaiseTokens {
 	return nil
 }
 
+func (x *Command) GetPlainExit() *PlainRelease {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PlainExit); ok {
+			return x.PlainExit
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1181,6 +1191,12 @@ type Command_RaiseTokens struct {
 	RaiseTokens *RaiseTokens `protobuf:"bytes,48,opt,name=raise_tokens,json=raiseTokens,proto3,oneof"`
 }
 
+type Command_PlainExit struct {
+	// As plain_release, also when repeated, but watchers are told that the holder's process has exited.
+	// It needs cluster version 5.
+	PlainExit *PlainRelease `protobuf:"bytes,61,opt,name=plain_exit,json=plainExit,proto3,oneof"`
+}
+
 func (*Command_Establish) isCommand_Kind() {}
 
 func (*Command_Open) isCommand_Kind() {}
@@ -1248,6 +1264,8 @@ func (*Command_ElapseChanged) isCommand_Kind() {}
 func (*Command_SolePlainTake) isCommand_Kind() {}
 
 func (*Command_RaiseTokens) isCommand_Kind() {}
+
+func (*Command_PlainExit) isCommand_Kind() {}
 
 // Establish is the first command of each leadership. The first one of a cluster gives the state its
 // cluster id; a later one with another id has no effect and is answered WRONG_CLUSTER.
@@ -3903,7 +3921,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
 	"\n" +
 	"wall_nanos\x18\x03 \x01(\x03R\twallNanos\x128\n" +
-	"\bcommands\x18\x04 \x03(\v2\x1c.raftlock.command.v1.CommandR\bcommands\"\xda\x11\n" +
+	"\bcommands\x18\x04 \x03(\v2\x1c.raftlock.command.v1.CommandR\bcommands\"\x9e\x12\n" +
 	"\aCommand\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x1e\n" +
 	"\n" +
@@ -3951,7 +3969,9 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"setMinimum\x12K\n" +
 	"\x0eelapse_changed\x18/ \x01(\v2\".raftlock.command.v1.ElapseChangedH\x00R\relapseChanged\x12L\n" +
 	"\x0fsole_plain_take\x18< \x01(\v2\".raftlock.command.v1.SolePlainTakeH\x00R\rsolePlainTake\x12E\n" +
-	"\fraise_tokens\x180 \x01(\v2 .raftlock.command.v1.RaiseTokensH\x00R\vraiseTokensB\x06\n" +
+	"\fraise_tokens\x180 \x01(\v2 .raftlock.command.v1.RaiseTokensH\x00R\vraiseTokens\x12B\n" +
+	"\n" +
+	"plain_exit\x18= \x01(\v2!.raftlock.command.v1.PlainReleaseH\x00R\tplainExitB\x06\n" +
 	"\x04kind\"G\n" +
 	"\tEstablish\x12\x1d\n" +
 	"\n" +
@@ -4319,43 +4339,44 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	43, // 32: raftlock.command.v1.Command.elapse_changed:type_name -> raftlock.command.v1.ElapseChanged
 	38, // 33: raftlock.command.v1.Command.sole_plain_take:type_name -> raftlock.command.v1.SolePlainTake
 	32, // 34: raftlock.command.v1.Command.raise_tokens:type_name -> raftlock.command.v1.RaiseTokens
-	10, // 35: raftlock.command.v1.Open.agent:type_name -> raftlock.command.v1.Agent
-	11, // 36: raftlock.command.v1.Open.process:type_name -> raftlock.command.v1.Process
-	10, // 37: raftlock.command.v1.Resume.agent:type_name -> raftlock.command.v1.Agent
-	11, // 38: raftlock.command.v1.Resume.process:type_name -> raftlock.command.v1.Process
-	15, // 39: raftlock.command.v1.Acquire.metadata:type_name -> raftlock.command.v1.Pair
-	0,  // 40: raftlock.command.v1.End.reason:type_name -> raftlock.command.v1.EndReason
-	20, // 41: raftlock.command.v1.Reconcile.named:type_name -> raftlock.command.v1.Belief
-	20, // 42: raftlock.command.v1.ReconcilePage.named:type_name -> raftlock.command.v1.Belief
-	11, // 43: raftlock.command.v1.Join.process:type_name -> raftlock.command.v1.Process
-	15, // 44: raftlock.command.v1.PlainAcquire.metadata:type_name -> raftlock.command.v1.Pair
-	1,  // 45: raftlock.command.v1.Terms.mode:type_name -> raftlock.command.v1.Mode
-	16, // 46: raftlock.command.v1.Take.acquire:type_name -> raftlock.command.v1.Acquire
-	35, // 47: raftlock.command.v1.Take.terms:type_name -> raftlock.command.v1.Terms
-	27, // 48: raftlock.command.v1.PlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
-	35, // 49: raftlock.command.v1.PlainTake.terms:type_name -> raftlock.command.v1.Terms
-	27, // 50: raftlock.command.v1.SolePlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
-	35, // 51: raftlock.command.v1.SolePlainTake.terms:type_name -> raftlock.command.v1.Terms
-	1,  // 52: raftlock.command.v1.Convert.mode:type_name -> raftlock.command.v1.Mode
-	15, // 53: raftlock.command.v1.Describe.metadata:type_name -> raftlock.command.v1.Pair
-	41, // 54: raftlock.command.v1.ElapseChanged.elapse:type_name -> raftlock.command.v1.Elapse
-	5,  // 55: raftlock.command.v1.Reclaim.how:type_name -> raftlock.command.v1.Reclaim.How
-	6,  // 56: raftlock.command.v1.Standing.state:type_name -> raftlock.command.v1.Standing.State
-	4,  // 57: raftlock.command.v1.Standing.gone:type_name -> raftlock.command.v1.Gone
-	1,  // 58: raftlock.command.v1.Standing.mode:type_name -> raftlock.command.v1.Mode
-	1,  // 59: raftlock.command.v1.Holder.mode:type_name -> raftlock.command.v1.Mode
-	2,  // 60: raftlock.command.v1.Result.code:type_name -> raftlock.command.v1.Code
-	46, // 61: raftlock.command.v1.Result.standings:type_name -> raftlock.command.v1.Standing
-	47, // 62: raftlock.command.v1.Result.holder:type_name -> raftlock.command.v1.Holder
-	49, // 63: raftlock.command.v1.Result.answered:type_name -> raftlock.command.v1.Answered
-	11, // 64: raftlock.command.v1.Result.processes:type_name -> raftlock.command.v1.Process
-	3,  // 65: raftlock.command.v1.Result.limit:type_name -> raftlock.command.v1.Limit
-	48, // 66: raftlock.command.v1.Answered.result:type_name -> raftlock.command.v1.Result
-	67, // [67:67] is the sub-list for method output_type
-	67, // [67:67] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	29, // 35: raftlock.command.v1.Command.plain_exit:type_name -> raftlock.command.v1.PlainRelease
+	10, // 36: raftlock.command.v1.Open.agent:type_name -> raftlock.command.v1.Agent
+	11, // 37: raftlock.command.v1.Open.process:type_name -> raftlock.command.v1.Process
+	10, // 38: raftlock.command.v1.Resume.agent:type_name -> raftlock.command.v1.Agent
+	11, // 39: raftlock.command.v1.Resume.process:type_name -> raftlock.command.v1.Process
+	15, // 40: raftlock.command.v1.Acquire.metadata:type_name -> raftlock.command.v1.Pair
+	0,  // 41: raftlock.command.v1.End.reason:type_name -> raftlock.command.v1.EndReason
+	20, // 42: raftlock.command.v1.Reconcile.named:type_name -> raftlock.command.v1.Belief
+	20, // 43: raftlock.command.v1.ReconcilePage.named:type_name -> raftlock.command.v1.Belief
+	11, // 44: raftlock.command.v1.Join.process:type_name -> raftlock.command.v1.Process
+	15, // 45: raftlock.command.v1.PlainAcquire.metadata:type_name -> raftlock.command.v1.Pair
+	1,  // 46: raftlock.command.v1.Terms.mode:type_name -> raftlock.command.v1.Mode
+	16, // 47: raftlock.command.v1.Take.acquire:type_name -> raftlock.command.v1.Acquire
+	35, // 48: raftlock.command.v1.Take.terms:type_name -> raftlock.command.v1.Terms
+	27, // 49: raftlock.command.v1.PlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
+	35, // 50: raftlock.command.v1.PlainTake.terms:type_name -> raftlock.command.v1.Terms
+	27, // 51: raftlock.command.v1.SolePlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
+	35, // 52: raftlock.command.v1.SolePlainTake.terms:type_name -> raftlock.command.v1.Terms
+	1,  // 53: raftlock.command.v1.Convert.mode:type_name -> raftlock.command.v1.Mode
+	15, // 54: raftlock.command.v1.Describe.metadata:type_name -> raftlock.command.v1.Pair
+	41, // 55: raftlock.command.v1.ElapseChanged.elapse:type_name -> raftlock.command.v1.Elapse
+	5,  // 56: raftlock.command.v1.Reclaim.how:type_name -> raftlock.command.v1.Reclaim.How
+	6,  // 57: raftlock.command.v1.Standing.state:type_name -> raftlock.command.v1.Standing.State
+	4,  // 58: raftlock.command.v1.Standing.gone:type_name -> raftlock.command.v1.Gone
+	1,  // 59: raftlock.command.v1.Standing.mode:type_name -> raftlock.command.v1.Mode
+	1,  // 60: raftlock.command.v1.Holder.mode:type_name -> raftlock.command.v1.Mode
+	2,  // 61: raftlock.command.v1.Result.code:type_name -> raftlock.command.v1.Code
+	46, // 62: raftlock.command.v1.Result.standings:type_name -> raftlock.command.v1.Standing
+	47, // 63: raftlock.command.v1.Result.holder:type_name -> raftlock.command.v1.Holder
+	49, // 64: raftlock.command.v1.Result.answered:type_name -> raftlock.command.v1.Answered
+	11, // 65: raftlock.command.v1.Result.processes:type_name -> raftlock.command.v1.Process
+	3,  // 66: raftlock.command.v1.Result.limit:type_name -> raftlock.command.v1.Limit
+	48, // 67: raftlock.command.v1.Answered.result:type_name -> raftlock.command.v1.Result
+	68, // [68:68] is the sub-list for method output_type
+	68, // [68:68] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_fsm_command_command_proto_init() }
@@ -4398,6 +4419,7 @@ func file_fsm_command_command_proto_init() {
 		(*Command_ElapseChanged)(nil),
 		(*Command_SolePlainTake)(nil),
 		(*Command_RaiseTokens)(nil),
+		(*Command_PlainExit)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

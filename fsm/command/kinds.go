@@ -81,6 +81,7 @@ var kinds = map[reflect.Type]Kind{
 	of[*Command_SolePlainTake](): {Version: VersionSafeDefaults, From: FromTenant, About: AboutPlain, Overlaps: true},
 	of[*Command_PlainRenew]():    {Version: 1, From: FromTenant, About: AboutPlain, Overlaps: true},
 	of[*Command_PlainRelease]():  {Version: 1, From: FromTenant, About: AboutPlain, Vital: true},
+	of[*Command_PlainExit]():     {Version: VersionSafeDefaults, From: FromTenant, About: AboutPlain, Vital: true},
 	of[*Command_PlainCancel]():   {Version: 1, From: FromTenant, About: AboutPlain, Vital: true},
 
 	of[*Command_Open]():          {Version: 1, From: FromTenant, About: AboutSession, Seq: SeqRequired, Overlaps: true},

@@ -146,7 +146,7 @@ func validFields(c *Command) string {
 		return validRaise(k.RaiseTokens)
 	case *Command_SetVoters:
 		return validVoters(k.SetVoters.GetVoters())
-	case *Command_End, *Command_Acknowledge, *Command_Leave, *Command_PlainRelease, *Command_JumpTokens, *Command_SetVersion, *Command_Tick:
+	case *Command_End, *Command_Acknowledge, *Command_Leave, *Command_PlainRelease, *Command_PlainExit, *Command_JumpTokens, *Command_SetVersion, *Command_Tick:
 		// The state machine accepts any value of their fields, or validSession has checked them.
 	default:
 		return fmt.Sprintf("kind: %T has no case in validFields", k)

@@ -21,7 +21,7 @@ func (m *Model) plain(c *command.Command) *command.Result {
 		h.uncancellable = true
 		return m.plainRenewed(h, k.PlainRenew.TtlNanos)
 	}
-	p := c.GetPlainRelease()
+	p := command.PlainReleaseOf(c)
 	h, r := m.plainHeld(p.Owner, p.Lock, p.Token)
 	if r != nil {
 		return r

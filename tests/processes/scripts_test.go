@@ -293,3 +293,24 @@ func TestScriptsKeepAGrantWithAMinimumTime(t *testing.T) {
 	script.exits(0)
 	other.types(t, "admin", "force-release", "--now", "--yes", "--admin-socket", other.adminSocket(), lock).exits(0)
 }
+
+// The history tells a script that has exited from one that has released its lock.
+func TestScriptsHistorySaysHowAHoldEnded(t *testing.T) {
+	needs.Long(t)
+	at := usual(t).roles().others[0]
+	for name, want := range map[string]string{"exits": "SESSION_ENDED", "releases": "RELEASED"} {
+		lock, job := t.Name()+"/"+name, exec.CommandContext(t.Context(), "sleep", "600")
+		must(t, job.Start())
+		token := at.types(t, "hold", lock, "--pid", strconv.Itoa(job.Process.Pid)).exits(0)
+		if name == "releases" {
+			at.types(t, "release", lock, "--token", strings.TrimSpace(token)).exits(0)
+		}
+		_, _ = job.Process.Kill(), job.Wait()
+		until(t, formTime, "the history says "+want, func() error {
+			if out := at.types(t, "history", lock).exits(0); !strings.Contains(out, want) {
+				return fmt.Errorf("got %s", out)
+			}
+			return nil
+		})
+	}
+}

@@ -111,7 +111,7 @@ func workOf(c *command.Command, s *fsm.State) int {
 	switch {
 	case c.GetRevoke() != nil, c.GetReclaim() != nil:
 		return s.Holders(command.LockOf(c)) / 4
-	case c.GetPlainRelease() != nil && s.Holders(command.LockOf(c)) > 0:
+	case command.PlainReleaseOf(c) != nil && s.Holders(command.LockOf(c)) > 0:
 		return 8 // admitRelease searches the past changes
 	case command.PageOf(c) != nil:
 		sess, _ := s.Session(fsm.ID(c.Session))

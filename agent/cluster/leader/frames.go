@@ -146,13 +146,13 @@ func (d *downlink) proposeFor(p *linkpb.Propose) bool {
 	if !ok {
 		return false
 	}
-	if command.PlainAcquireOf(c) != nil {
-		proposal = prepareAcquire(proposal, p.Command)
+	if command.PlainAcquireOf(c) != nil || c.GetPlainExit() != nil {
+		proposal = prepareFallback(proposal, p.Command)
 	}
 	t = d.leader.traceOf(p)
 	proposal.Span = t.span()
-	if c.GetPlainRelease() != nil && p.Since != nil {
-		d.leader.noteRelease(p)
+	if command.PlainReleaseOf(c) != nil && p.Since != nil {
+		d.leader.noteRelease(c, p)
 	}
 	err := d.propose(proposal)
 	if err != nil {
@@ -237,7 +237,7 @@ func (d *downlink) answer(sent *linkpb.Propose, c *command.Command, r *command.R
 	if p := command.PlainAcquireOf(c); p != nil && (waits(r) || r.OwnerBusy && p.RequestId != "") {
 		d.notifyAbout(p)
 	}
-	if renewsPlain(c) || c.GetPlainRelease() != nil {
+	if renewsPlain(c) || command.PlainReleaseOf(c) != nil {
 		f.Applied = l.changes.Index()
 	}
 	d.Send(proposedFrame(f))

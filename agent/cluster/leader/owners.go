@@ -18,9 +18,12 @@ import (
 const ownerWarningEvery = time.Minute
 
 // identified returns the command of a proposal. A plain acquire gets its id, and so the kind of version 5.
-// Agents send the id beside the command, because an older leader ignores it there.
+// So does a release whose process has exited. Agents send both beside the command, where an older leader ignores them.
 func identified(p *linkpb.Propose) *command.Command {
 	c := p.Command
+	if release := c.GetPlainRelease(); release != nil && p.Exited && command.Valid(c) == "" {
+		return &command.Command{Kind: &command.Command_PlainExit{PlainExit: release}}
+	}
 	acquire := command.PlainAcquireOf(c)
 	if acquire == nil || len(p.AcquireId) == 0 || command.Valid(c) != "" {
 		return c
@@ -30,9 +33,9 @@ func identified(p *linkpb.Propose) *command.Command {
 	}}}
 }
 
-// prepareAcquire returns the proposal of a plain acquire that loses its id again below version 5. sent is the
-// command as the agent has sent it.
-func prepareAcquire(p consensus.Proposal, sent *command.Command) consensus.Proposal {
+// prepareFallback returns a proposal that undoes identified below version 5. sent is the command as the agent
+// has sent it.
+func prepareFallback(p consensus.Proposal, sent *command.Command) consensus.Proposal {
 	c, withID := p.Command, p.Command.Kind
 	p.Prepare = func(version uint32) {
 		c.Kind = withID

@@ -119,7 +119,7 @@ func TestReleaseByToken(t *testing.T) {
 					v.apply(&command.Command{Kind: &command.Command_PlainRenew{PlainRenew: &command.PlainRenew{Owner: "o", Lock: "x", Token: token, TtlNanos: uint64(time.Minute)}}})
 				}
 				release := &command.Command{Kind: &command.Command_PlainRelease{PlainRelease: &command.PlainRelease{Owner: "o", Lock: "x", Token: token}}}
-				l.noteRelease(&linkpb.Propose{Command: release, Since: &since, ByToken: c.byToken, Unsure: unsure})
+				l.noteRelease(release, &linkpb.Propose{Since: &since, ByToken: c.byToken, Unsure: unsure})
 				r, held := v.apply(release), false
 				v.node.Inspect(func(s *fsm.State) { _, held = s.View().Get("x") })
 				if r.Code != c.want || held != (c.want != command.Code_CODE_OK) {

@@ -7,10 +7,10 @@ import (
 )
 
 // noteRelease keeps the proposal of a plain release until admitRelease needs it.
-func (l *Leader) noteRelease(p *linkpb.Propose) {
+func (l *Leader) noteRelease(c *command.Command, p *linkpb.Propose) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.releases[p.Command] = p
+	l.releases[c] = p
 }
 
 // forgetRelease removes and returns the proposal that noteRelease kept, or nil.
@@ -60,7 +60,7 @@ func (l *Leader) renewedSince(id fsm.ID, index uint64) bool {
 // STALE_TOKEN: nothing is left to release. If the leader cannot tell which hold is meant, the
 // answer is SUPERSEDED, and the agent decides.
 func (l *Leader) admitRelease(c *command.Command, s *fsm.State, touched bool) *command.Result {
-	sent, p := l.forgetRelease(c), c.GetPlainRelease()
+	sent, p := l.forgetRelease(c), command.PlainReleaseOf(c)
 	if sent == nil {
 		return nil
 	}

@@ -62,7 +62,7 @@ func TestLateReleaseOfASharedLock(t *testing.T) {
 					v.changes.Restored(v.changes.Index())
 				}
 				late := release()
-				l.noteRelease(&linkpb.Propose{Command: late, Since: &since, Again: c.again})
+				l.noteRelease(late, &linkpb.Propose{Since: &since, Again: c.again})
 				r := v.apply(late)
 				var holders uint64
 				v.node.Inspect(func(s *fsm.State) {
@@ -91,7 +91,7 @@ func TestLateReleaseSparesARenewedHold(t *testing.T) {
 		token := take().Standings[0].Token
 		release := func(since uint64) command.Code {
 			c := &command.Command{Kind: &command.Command_PlainRelease{PlainRelease: &command.PlainRelease{Owner: "o", Lock: "x", Token: token}}}
-			l.noteRelease(&linkpb.Propose{Command: c, Since: &since})
+			l.noteRelease(c, &linkpb.Propose{Since: &since})
 			return v.apply(c).Code
 		}
 		before := v.changes.Index()
@@ -118,7 +118,7 @@ func TestLateReleaseSparesANewShare(t *testing.T) {
 		time.Sleep(40 * time.Second)
 		release := func(since uint64, again bool) command.Code {
 			c := &command.Command{Kind: &command.Command_PlainRelease{PlainRelease: &command.PlainRelease{Owner: "o", Lock: "x", Token: token}}}
-			l.noteRelease(&linkpb.Propose{Command: c, Since: &since, Again: again})
+			l.noteRelease(c, &linkpb.Propose{Since: &since, Again: again})
 			return v.apply(c).Code
 		}
 		before := v.changes.Index()
@@ -156,7 +156,7 @@ func TestLateReleaseAfterAnEntryOfRaft(t *testing.T) {
 		}
 		v.apply(take)
 		c := &command.Command{Kind: &command.Command_PlainRelease{PlainRelease: &command.PlainRelease{Owner: "o", Lock: "x", Token: token}}}
-		l.noteRelease(&linkpb.Propose{Command: c, Since: &since})
+		l.noteRelease(c, &linkpb.Propose{Since: &since})
 		if code := v.apply(c).Code; code != command.Code_CODE_SUPERSEDED {
 			t.Errorf("a release from before the renewal got %v", code)
 		}

@@ -22,7 +22,7 @@ var decisions = []struct{ why, fields string }{
 	{"refused, with all that it contains", "Command: establish jump_tokens raise_tokens set_version set_voters elapse elapse_changed tick; Query: counts"},
 	{"a kind that guard/rights.go knows, or a part of one",
 		"Up: beat propose query; Propose: command; Query: get list sessions watch tenant; Take: acquire terms; PlainTake: acquire terms; SolePlainTake: acquire terms; Open: agent; Resume: agent;" +
-			"Command: open resume set_ttl acquire release cancel end reconcile acknowledge join leave revoke plain_acquire plain_renew plain_release plain_cancel " +
+			"Command: open resume set_ttl acquire release cancel end reconcile acknowledge join leave revoke plain_acquire plain_renew plain_release plain_exit plain_cancel " +
 			"reconcile_page take plain_take convert reclaim describe long_take long_plain_take sole_plain_take set_minimum"},
 	{"must be within the tenant's prefixes",
 		"Acquire: lock; PlainAcquire: lock; PlainRenew: lock; PlainRelease: lock; PlainCancel: lock; Revoke: lock; Reclaim: lock; GetLock: lock; ListLocks: prefix"},
@@ -38,7 +38,7 @@ var decisions = []struct{ why, fields string }{
 		"Acquire: try priority metadata; Pair: key value; Terms: mode permits least_nanos; PlainAcquire: owner ttl_nanos request_id priority metadata;" +
 			"SolePlainTake: acquire_id; PlainRenew: owner token ttl_nanos; PlainRelease: owner token; PlainCancel: owner request_id; Revoke: token now; Reclaim: holder token how reason until"},
 	{"concerns only this link, and is paced",
-		"Beat: number except; Propose: id trace since again acquire_id by_token unsure; Trace: traceparent tracestate; Query: id stale upkeep; GetLock: people brief token owner; WatchLocks: after up_to;" +
+		"Beat: number except; Propose: id trace since again acquire_id by_token unsure exited; Trace: traceparent tracestate; Query: id stale upkeep; GetLock: people brief token owner; WatchLocks: after up_to;" +
 			"ListLocks: pattern owner contested metadata after limit people; ListSessions: not_incarnation after limit"},
 
 	{"the tenant may know the cluster's leader, and its own entry",

@@ -26,6 +26,8 @@ type Releaser struct {
 	Departure func() (after uint64, gone bool)
 	// NoToken is true if the caller named no token, and the agent has looked it up.
 	NoToken bool
+	// Exited is true if the lock is released because the process for which it was held has exited.
+	Exited bool
 }
 
 func (r Releaser) departure() (after uint64, gone bool) {

@@ -83,7 +83,7 @@ func (c *Client) send(x *call) {
 	p := &linkpb.Propose{Command: x.cmd, AcquireId: x.acquireID, Trace: x.spans.Sent(c.up.Link)}
 	if x.cmd.GetPlainRelease() != nil {
 		p.Since, p.Again = proto.Uint64(x.since), x.delivery.Repeated()
-		p.ByToken, p.Unsure = !x.by.NoToken, x.unsure
+		p.ByToken, p.Unsure, p.Exited = !x.by.NoToken, x.unsure, x.by.Exited
 	}
 	if id := c.up.Propose(p, x); x.isNew {
 		c.pacer.Sent(id, now)

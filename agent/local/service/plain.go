@@ -297,6 +297,7 @@ func (s *API) release(ctx context.Context, q *api.ReleaseRequest, by plain.Relea
 	if err != nil {
 		return nil, err
 	}
+	by.Exited = q.Exited
 	r, err := s.a.Plain().Release(ctx, &command.PlainRelease{Lock: q.Lock, Owner: owner, Token: token}, by)
 	if errors.Is(err, plain.ErrAbandoned) {
 		s.logAbandoned(q.Lock, owner)

@@ -94,10 +94,11 @@ func RunBackgroundHolder(ctx context.Context, config string) (int, error) {
 // releasePause is the time between two tries to release a lock.
 const releasePause = 500 * time.Millisecond
 
-// release releases the lock. It tries again until ctx ends, for example while the agent restarts.
+// release releases the lock after the process has exited. It tries again until ctx ends, for example while
+// the agent restarts.
 func (h BackgroundHolder) release(ctx context.Context, client *raftlock.Client) error {
 	for {
-		_, err := client.Release(traceparent.Continue(ctx), raftlock.PlainRelease{Lock: h.Lock, Owner: h.Owner, Token: h.Token})
+		_, err := client.Release(traceparent.Continue(ctx), raftlock.PlainRelease{Lock: h.Lock, Owner: h.Owner, Token: h.Token, Exited: true})
 		if err == nil || isLost(err) {
 			return nil
 		}
