@@ -110,17 +110,13 @@ type Config struct {
 
 	// Host measures the disk and the CPU.
 	Host vitals.Host
-	// UDPProblem returns a message if gossip's packets are blocked, or "". NameOfStopped returns the
-	// name of an agent that has left the gossip pool, or "". Each may be nil, and must be quick.
-	UDPProblem    func() string
+	// Findings returns what the daemon finds on the host and in its settings. The agent reports the problems, and
+	// takes the others as causes if it sees their symptoms. DialProblem says why authentication failed on the last
+	// connection to an address, or returns "". NameOfStopped returns the name of an agent that has left the gossip
+	// pool, or "". Each may be nil, and must be quick.
+	Findings      func() finding.List
+	DialProblem   func(address string) string
 	NameOfStopped func(serverID string) string
-	Addressing    Addressing
-	// Problems has those that the daemon finds on the host. It may be nil.
-	Problems *finding.Board
-	// CertificateProblem says why the dates of the agent's certificate keep it from connecting to other agents.
-	// ExpiringCA names a CA of that certificate which must be renewed. Each may be nil, must be quick, and returns "" if
-	// nothing is wrong.
-	CertificateProblem, ExpiringCA func() string
 
 	// TracerProvider creates the spans of requests and commits. If it is nil, this agent creates no
 	// spans, but still propagates trace contexts.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/local/plain"
+	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -98,7 +99,7 @@ func (a *Agent) Members(ctx context.Context, leader string) *linkpb.MembersAnswe
 
 // BriefSurvey returns the obstacle that Survey finds while a leader is reachable. It asks nobody but that
 // leader, and only about the members.
-func (a *Agent) BriefSurvey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle string) {
+func (a *Agent) BriefSurvey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle *finding.Finding) {
 	members = a.membersFrom(ctx, leader, &linkpb.Members{Brief: true})
 	return members, a.diskObstacle(members, a.router.Leader().ServerID)
 }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,20 +17,20 @@ const survivorAfter = 30 * time.Second
 
 // Problems returns what this agent is waiting for, and what is wrong with it. It asks no other agent.
 func (a *Agent) Problems() finding.List {
-	list, boot := a.cfg.Problems.List(), a.bootstrap.Status()
+	host, boot := a.hostFindings(), a.bootstrap.Status()
+	list := slices.DeleteFunc(slices.Clone(host), func(f *finding.Finding) bool {
+		return f.Severity != finding.Problem || finding.Certificate.Is(f) && a.leaderReached() != "" // then RestartFails says it
+	})
 	list.Add(finding.Duplicate.Each(a.duplicates.Problem())...)
 	list.Add(finding.Rival.Each(a.recovery.RivalProblem())...)
 	wait, decide := a.recovery.Doing()
 	list.Add(finding.RecoveryWait.Each(wait)...)
 	list.Add(finding.Recovery.Each(decide)...)
 	list.Add(finding.RaftServer.Each(a.member.Problem())...)
-	if a.leaderReached() == "" {
-		list.Add(finding.Certificate.Each(textOf(a.cfg.CertificateProblem))...)
-	}
 	if a.ClusterID() == "" {
-		list.Add(finding.NoCluster.Each(a.whyNoCluster(boot))...)
+		list.Add(finding.NoCluster.Each(a.whyNoCluster(boot, host))...)
 	} else if a.isolated() {
-		list.Add(finding.Isolated.New(cmp.Or(a.whyApart(), a.joinAdvice())))
+		list.Add(finding.Isolated.New(cmp.Or(a.whyApart(host), a.joinAdvice(host))))
 	}
 	if len(boot.Clusters) > 1 {
 		list.Add(finding.TwoClusters.New(strings.Join(boot.Clusters, " ")))
@@ -41,15 +42,15 @@ func (a *Agent) Problems() finding.List {
 func (a *Agent) Doing() string { return health.Doing(a.Problems()) }
 
 // whyNoCluster says what an agent without a cluster is waiting for.
-func (a *Agent) whyNoCluster(boot membership.Status) string {
+func (a *Agent) whyNoCluster(boot membership.Status, host finding.List) string {
 	doing := strings.Join(append([]string{boot.Doing}, boot.Of...), " ")
 	if boot.List != "" {
 		doing += " (list " + boot.List + " of " + boot.Founder + ")"
 	}
-	if cause := a.whyApart(); cause != "" {
+	if cause := a.whyApart(host); cause != "" {
 		doing += "; " + cause
 	} else if a.cfg.Joins && a.peers.Alone() {
-		doing += a.withFailedJoin(findsNobody)
+		doing += withFailedJoin(findsNobody, host)
 	}
 	return doing
 }

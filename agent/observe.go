@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/session"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/api/health"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry"
@@ -36,14 +37,14 @@ func (c *census) of(count func() session.Census) session.Census {
 func (a *Agent) observed() telemetry.State {
 	c := a.census.of(a.Census)
 	status := a.OwnStatus()
-	other := len(a.Problems()) > 0
+	other, host := len(a.Problems()) > 0, a.hostFindings()
 	s := telemetry.State{
 		Active: c.Holds, Waiters: c.Waits, Sessions: c.Sessions, Backlog: a.Backlog(),
 		Holds: a.HoldAges,
 		Role:  a.role(), Raft: a.raft.Measured(), ClusterID: a.ClusterID(),
 		Problems: map[string]bool{
 			telemetry.ProblemDraining: a.Sessions().Leaving(), telemetry.ProblemDisk: a.vitals.DiskHangs(),
-			telemetry.ProblemGossip: a.gossipProblem() != "",
+			telemetry.ProblemGossip: a.gossipProblem(host) != nil && !finding.AddressLost.In(host),
 			// Most short detours are harmless, and the alert's delay ignores them.
 			telemetry.ProblemOther: other || a.detour().Relay != "",
 		},
@@ -57,7 +58,7 @@ func (a *Agent) observed() telemetry.State {
 	}
 	if a.Leading() {
 		members := a.raft.Members()
-		status.HasQuorum = status.HasQuorum && a.diskObstacle(members, a.ServerID()) == ""
+		status.HasQuorum = status.HasQuorum && a.diskObstacle(members, a.ServerID()) == nil
 		status.StateBytes, status.StateMaxBytes = members.StateBytes, members.StateMaxBytes
 		s.CriticalMachines, s.CriticalZones = critical(members.Machines()), critical(members.Zones())
 		s.Missing, s.Slow, s.NotCounted = make(map[string]bool), make(map[string]bool), make(map[string]bool)

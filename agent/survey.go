@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/consensus"
-	"github.com/raftlock/raftlock/internal/errortext"
 	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -25,120 +25,106 @@ const (
 )
 
 // Survey returns the named members for raftlock status, and adds blocked ports and sick hosts to
-// members.Outlook. If no leader is reachable, Survey asks the voters directly, and sets Silent on
-// any that do not answer. obstacle says why this host cannot get locks, if Reach does not explain
-// it.
-func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle string) {
+// the leader's findings. If no leader is reachable, Survey asks the voters directly, and sets Silent on
+// any that do not answer. obstacle says why this host cannot get locks, if Reach does not explain it.
+func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle *finding.Finding) {
 	members = a.Members(ctx, leader)
 	if members == nil {
 		members = &linkpb.MembersAnswer{}
 	}
-	var causes []string
+	var causes finding.List
+	host := a.hostFindings()
 	leaderless := a.ClusterID() != "" && a.Reach() != api.Reason_REASON_OK
 	if leaderless {
 		causes, obstacle = a.surveyWithoutLeader(ctx, members, leader != "")
 	} else {
-		causes, obstacle = append(a.detourOutlook(), a.blockedPorts(members)...), a.diskObstacle(members, a.router.Leader().ServerID)
+		if !finding.AddressLost.In(host) {
+			causes = finding.OldOutlook.Each(a.detourOutlook()...)
+		}
+		causes, obstacle = append(causes, a.blockedPorts(members, host)...), a.diskObstacle(members, a.router.Leader().ServerID)
 	}
-	if a.addressLost() {
-		causes = nil // they would blame the firewall for what Doing explains
-	} else if outer := a.cfg.Addressing.Outer; outer != "" && a.seemsUnreachable(members) {
+	gossip := a.gossipProblem(host)
+	silent := slices.ContainsFunc(members.Servers, func(m *linkpb.RaftServer) bool { return m.Silent && m.ServerId == a.ServerID() })
+	if outer := finding.OuterAddress.From(host); outer != nil && (gossip != nil || silent) { // behind a NAT it is normal
 		causes = slices.Insert(causes, 0, outer)
 	}
 	for _, m := range members.Servers {
 		m.Name = a.nameOfMember(m)
 		if m.Stalled = m.Stalled || m.ServerId == a.ServerID() && a.vitals.DiskHangs(); m.Stalled {
-			causes = append(causes, "the disk of "+m.Name+" hangs")
+			causes.Add(finding.DiskHangs.New(m.Name))
 		}
 		if leaderless && m.ServerId == a.ServerID() && !m.Stalled && !m.Slow { // only a leader sets Slow
 			if delay := a.vitals.DiskDelay(); delay > linkpb.WriteMax {
-				causes = append(causes, slowDisk(m.Name, delay))
+				causes.Add(finding.DiskSlow.New(m.Name, delay.Round(time.Millisecond)))
 			}
 		}
 		if m.Voter && !m.Counts() && !m.Silent && !m.Stalled { // those two show as missing
-			causes = append(causes, m.Name+" does not count: "+m.WhyNotCounted())
+			causes.Add(finding.NotCounted.New(m.Name, m.WhyNotCounted()))
 		}
-		causes = append(causes, ailments(m, members.StateBytes)...)
+		causes.Add(ailments(m, members.StateBytes)...)
 	}
 	members.TenantProblems = a.tenantProblems(members)
 	for _, p := range members.TenantProblems {
-		causes = append(causes, p.Text)
+		causes.Add(finding.OldOutlook.New(p.Text))
 	}
-	if problem := a.gossipProblem(); problem != "" && !slices.Contains(causes, problem) {
-		causes = append(causes, problem)
-	}
-	if ca := textOf(a.cfg.ExpiringCA); ca != "" {
-		causes = append(causes, strings.ToValidUTF8(ca, "?"))
-	}
-	members.Outlook = append(causes, members.Outlook...)
-	if advice := a.cfg.Bootstrap.ExpectWarning(int(members.Voters)); advice != "" {
-		members.Warnings = append(members.Warnings, advice)
-	}
+	causes.Add(gossip, finding.CAExpires.From(host))
+	causes.Add(members.Found()...)
+	causes.Add(finding.OldWarning.Each(a.cfg.Bootstrap.ExpectWarning(int(members.Voters)))...)
+	members.Findings, members.Outlook, members.Warnings = nil, nil, nil
+	members.Add(causes...)
 	return members, obstacle
 }
 
-func slowDisk(name string, delay time.Duration) string {
-	return fmt.Sprintf("the disk of %s is slow: a write takes %v", name, delay.Round(time.Millisecond))
-}
-
 // ailments says what is wrong with the host of a member that answers.
-func ailments(m *linkpb.RaftServer, stateBytes uint64) (causes []string) {
+func ailments(m *linkpb.RaftServer, stateBytes uint64) (causes finding.List) {
 	v := m.Vitals
 	disk, cpu := time.Duration(v.GetDiskDelayNanos()).Round(time.Millisecond), time.Duration(v.GetCpuDelayNanos()).Round(time.Millisecond)
 	switch {
 	case !m.Slow || m.Stalled:
 	case disk > 2*cpu: // waiting for a CPU prolongs a write too
-		causes = append(causes, slowDisk(m.Name, disk))
+		causes.Add(finding.DiskSlow.New(m.Name, disk))
 	default:
-		causes = append(causes, fmt.Sprintf("%s is short of CPU time: its agent waits %v for a CPU", m.Name, cpu))
+		causes.Add(finding.ShortOfCPU.New(m.Name, cpu))
 	}
-	switch {
-	case v.GetDiskFault() != "":
-		causes = append(causes, fmt.Sprintf("the disk of %s refuses writes: %s", m.Name, v.DiskFault))
-	case v != nil && health.IsLow(stateBytes, v.StateMaxBytes):
-		causes = append(causes, fmt.Sprintf("the disk of %s is nearly full: it has room for %s of locks and sessions, and they take %s",
-			m.Name, typed.Size(*v.StateMaxBytes), typed.Size(stateBytes)))
+	if v.GetDiskFault() != "" {
+		causes.Add(finding.DiskRefuses.New(m.Name, v.DiskFault))
+	}
+	if v != nil && health.IsLow(stateBytes, v.StateMaxBytes) {
+		causes.Add(finding.DiskNearlyFull.New(m.Name, typed.Size(*v.StateMaxBytes), typed.Size(stateBytes)))
 	}
 	return causes
 }
 
 // blockedPorts describes the members that answer either the leader or gossip, but not both.
-func (a *Agent) blockedPorts(members *linkpb.MembersAnswer) (causes []string) {
+func (a *Agent) blockedPorts(members *linkpb.MembersAnswer, host finding.List) (causes finding.List) {
 	for _, m := range members.Servers {
 		newest := membership.Addresses(a.cfg.Gossip, m.ServerId, m.Address)[0]
 		switch name := a.nameOfMember(m); {
 		case m.Slow: // that explains why it misses answers
 		case m.ServerId == a.ServerID() && a.router.Leader().Relay != "": // so does detourOutlook
-		case m.Silent && m.ServerId == a.ServerID() && a.cfg.Addressing.Loopback != "":
-			causes = append(causes, a.cfg.Addressing.Loopback)
+		case m.Silent && m.ServerId == a.ServerID() && finding.LoopbackBind.In(host):
+			causes.Add(finding.LoopbackBind.From(host))
 		case m.Silent && isLoopback(newest) && !isLoopback(a.cfg.Address):
-			causes = append(causes, onLoopback(name, newest))
+			causes.Add(finding.LoopbackMember.New(name, newest))
 		case !a.aliveInGossip(m.ServerId):
 			// Software is set only if the list came from the leader. gossipProblem covers the leader itself.
 			if m.Software != "" && m.ServerId != a.router.Leader().ServerID && !m.Silent && !m.Unlinked {
-				causes = append(causes, name+" answers the leader, but gossip does not hear it"+checkGossipPort)
+				causes.Add(finding.UnheardMember.New(name))
 			}
 		case m.Silent:
-			causes = append(causes, fmt.Sprintf("the leader gets no answer from %s at %s%s", name, m.Address, checkAddress))
+			causes.Add(finding.SilentMember.New(name, m.Address))
 		case m.Unlinked:
-			causes = append(causes, name+" answers the leader, but has no connection to it"+checkPeerPort)
+			causes.Add(finding.UnlinkedMember.New(name))
 		}
 	}
 	return causes
 }
 
-// This advice is for a host that answers at only one of its ports. A host that has just stopped
-// or started looks the same for some seconds, and so does one that is too overloaded to report that.
-const (
-	checkPeerPort   = "; if this persists, check the firewall (TCP, the peer port) and the load on both hosts" + checkPath
-	checkAddress    = "; if this persists, check that the agent still listens at that address, the firewall (TCP, the peer port) and the load on both hosts" + checkPath
-	checkGossipPort = "; if this persists, check the firewall (UDP and TCP, the gossip port) and the load on both hosts" + checkPath
-	checkPath       = ", and look for lost packets or a full link"
-)
+var checkPeerPort = "; " + finding.NoAnswer.Cure
 
 // surveyWithoutLeader is askVoters, except in the first seconds of a large cluster's failover. Then it asks only
 // the router's informant, because the probes of thousands of hosts would delay the election.
-func (a *Agent) surveyWithoutLeader(ctx context.Context, members *linkpb.MembersAnswer, linked bool) (causes []string, obstacle string) {
+func (a *Agent) surveyWithoutLeader(ctx context.Context, members *linkpb.MembersAnswer, linked bool) (causes finding.List, obstacle *finding.Finding) {
 	informant, only := a.router.ChooseInformant()
 	if !only {
 		return a.askVoters(ctx, members, linked)
@@ -147,13 +133,13 @@ func (a *Agent) surveyWithoutLeader(ctx context.Context, members *linkpb.Members
 		theirs, _ := a.askMembers(ctx, informant) // after an error, the status lists no members
 		members.Servers = theirs.GetServers()
 	}
-	return nil, ""
+	return nil, nil
 }
 
 // askVoters asks every possible voter who the leader is, and sets Silent on members that do not
 // answer. It takes the member list from the newest log, because this agent's may be missing or out of date.
 // A linked agent keeps its list, which has the leader's findings.
-func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, linked bool) (causes []string, obstacle string) {
+func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, linked bool) (causes finding.List, obstacle *finding.Finding) {
 	asking, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
 	addresses := a.router.Voters()
@@ -195,18 +181,16 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, li
 		}
 	}
 	if len(blocked) > 0 {
-		cause := a.whyNoAnswer(blocked)
-		if len(members.Servers) == 0 {
-			return nil, cause // without a member list, no voter is known to be down
+		if causes = a.whyNoAnswer(blocked); len(members.Servers) == 0 { // without a member list, no voter is known to be down
+			return nil, finding.VotersUnreachable.New(strings.Join(causes.Sentences(), "; "))
 		}
-		causes = append(causes, cause)
 	}
 	if id := newest.LeaderId; id != "" && !answered[id] {
-		obstacle = fmt.Sprintf("cannot connect to the leader %s at %s", cmp.Or(a.nameOf(id), id), newest.LeaderAddress)
+		obstacle = finding.LeaderUnreachable.New(cmp.Or(a.nameOf(id), id), newest.LeaderAddress)
 	} else if id == "" && a.Sessions().ReachAge() >= electionOverdue {
 		obstacle = stuckElection(members.Servers)
 		if len(members.Servers) == 0 && (newest.Member || informed != "") && newestLog == (consensus.LogEnd{}) {
-			obstacle = "no voter that answers has a log: see docs/repair.md#if-the-cluster-never-had-a-leader"
+			obstacle = finding.NoLog.New()
 		}
 	}
 	return causes, obstacle
@@ -214,13 +198,13 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, li
 
 // whyNoAnswer describes agents that gossip hears, but that this agent cannot ask. It suspects a firewall only for
 // those that have not failed authentication.
-func (a *Agent) whyNoAnswer(agents []membership.Member) string {
-	var refused, silent, causes []string
+func (a *Agent) whyNoAnswer(agents []membership.Member) (causes finding.List) {
+	var refused, silent []string
 	reason := ""
 	for _, m := range agents {
 		who, problem := m.Name+" at "+m.Address, ""
-		if a.cfg.Addressing.DialProblem != nil {
-			problem = a.cfg.Addressing.DialProblem(m.Address)
+		if a.cfg.DialProblem != nil {
+			problem = a.cfg.DialProblem(m.Address)
 		}
 		if problem == "" {
 			silent = append(silent, who)
@@ -229,24 +213,24 @@ func (a *Agent) whyNoAnswer(agents []membership.Member) string {
 		}
 	}
 	if len(refused) > 0 {
-		cause := errortext.ForeignTarget + refused[0] + ": " + reason
+		first := refused[0] + ": " + reason
 		if len(refused) > 1 {
-			cause += fmt.Sprintf(" (and %d more)", len(refused)-1)
+			first += fmt.Sprintf(" (and %d more)", len(refused)-1)
 		}
-		causes = append(causes, cause)
+		causes.Add(finding.ForeignTarget.New(first))
 	}
 	if len(silent) > 0 {
-		causes = append(causes, "this agent gets no answer from "+someOf(silent)+checkPeerPort)
+		causes.Add(finding.NoAnswer.New(someOf(silent)))
 	}
-	return strings.Join(causes, "; ")
+	return causes
 }
 
 func logEndOf(t *linkpb.TermAnswer) consensus.LogEnd {
 	return consensus.LogEnd{Term: t.GetLogEnd().GetTerm(), Index: t.GetLogEnd().GetIndex()}
 }
 
-// stuckElection describes a cluster that has long had no leader. It is empty unless most voters answer.
-func stuckElection(servers []*linkpb.RaftServer) string {
+// stuckElection describes a cluster that has long had no leader. It is nil unless most voters answer.
+func stuckElection(servers []*linkpb.RaftServer) *finding.Finding {
 	voters, answering := 0, 0
 	for _, m := range servers {
 		if !m.Voter {
@@ -258,14 +242,14 @@ func stuckElection(servers []*linkpb.RaftServer) string {
 		}
 	}
 	if answering <= voters/2 {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("%d of %d voters answer, but elect no leader: see docs/repair.md#if-a-majority-answers-but-elects-no-leader", answering, voters)
+	return finding.ElectionStuck.New(answering, voters)
 }
 
-// diskObstacle names the agents whose hung disks keep the leader from granting locks. It is empty
+// diskObstacle names the agents whose hung disks keep the leader from granting locks. It is nil
 // if the leader and a majority of voters can write.
-func (a *Agent) diskObstacle(members *linkpb.MembersAnswer, leader string) string {
+func (a *Agent) diskObstacle(members *linkpb.MembersAnswer, leader string) *finding.Finding {
 	var stalled []string
 	voters, working := 0, 0
 	for _, m := range members.GetServers() {
@@ -273,7 +257,7 @@ func (a *Agent) diskObstacle(members *linkpb.MembersAnswer, leader string) strin
 		case !m.Voter:
 			continue
 		case m.Stalled && m.ServerId == leader:
-			return "the disk of the leader " + a.nameOfMember(m) + " hangs"
+			return finding.LeaderDiskHangs.New(a.nameOfMember(m))
 		case m.Stalled:
 			stalled = append(stalled, a.nameOfMember(m))
 		case !m.Silent:
@@ -282,31 +266,21 @@ func (a *Agent) diskObstacle(members *linkpb.MembersAnswer, leader string) strin
 		voters++
 	}
 	if len(stalled) == 0 || working > voters/2 {
-		return ""
+		return nil
 	}
-	return "too few voters can write, because the disk hangs on " + someOf(stalled)
+	return finding.TooFewDisks.New(someOf(stalled))
 }
 
-// gossipProblem says what keeps gossip from working. It is empty if no problem is known.
-func (a *Agent) gossipProblem() string {
-	symptom := a.gossipSymptom()
-	if symptom == "" || a.addressLost() { // Doing reports a lost address
-		return ""
+// gossipProblem says what keeps gossip from working. It returns nil if gossip shows no symptom.
+func (a *Agent) gossipProblem(host finding.List) *finding.Finding {
+	symptom := finding.UDPNotSent.From(host)
+	if id := a.leaderReached(); symptom == nil && id != "" && id != a.ServerID() && !a.aliveInGossip(id) {
+		symptom = finding.UnheardLeader.New(cmp.Or(a.nameOf(id), id))
 	}
-	return cmp.Or(a.loopbackProblem(), symptom)
-}
-
-// gossipSymptom says how gossip fails, on the assumption that a firewall is the cause.
-func (a *Agent) gossipSymptom() string {
-	if a.cfg.UDPProblem != nil {
-		if problem := a.cfg.UDPProblem(); problem != "" {
-			return problem
-		}
+	if symptom == nil {
+		return nil
 	}
-	if id := a.router.Leader().ServerID; id != "" && id != a.ServerID() && a.Reach() == api.Reason_REASON_OK && !a.aliveInGossip(id) {
-		return "the leader " + cmp.Or(a.nameOf(id), id) + " answers, but gossip does not hear it" + checkGossipPort
-	}
-	return ""
+	return cmp.Or(a.loopbackProblem(host), symptom)
 }
 
 // aliveInGossip reports whether gossip shows the agent of a Raft server as alive.

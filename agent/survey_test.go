@@ -1,9 +1,11 @@
 package agent
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -27,13 +29,14 @@ func TestDiskObstacle(t *testing.T) {
 				ServerId: name, Name: name, Voter: is != 's', Silent: is == '-', Stalled: is == 'd' || is == 's',
 			})
 		}
-		if got := new(Agent).diskObstacle(members, "a"); got != want {
+		if got := finding.Sentence(new(Agent).diskObstacle(members, "a")); got != want {
 			t.Errorf("%s: %q, want %q", servers, got, want)
 		}
 	}
 }
 
 func TestFailedAuthenticationIsNotBlamedOnTheFirewall(t *testing.T) {
+	checkPeerPort := "; " + finding.NoAnswer.Cure
 	agents := []membership.Member{{Name: "a", Address: "a:1"}, {Name: "b", Address: "b:1"}}
 	for want, problems := range map[string]map[string]string{
 		"this agent gets no answer from a at a:1, b at b:1" + checkPeerPort:                           nil,
@@ -41,8 +44,8 @@ func TestFailedAuthenticationIsNotBlamedOnTheFirewall(t *testing.T) {
 		"no connection to b at b:1: expired; this agent gets no answer from a at a:1" + checkPeerPort: {"b:1": "expired"},
 	} {
 		a := new(Agent)
-		a.cfg.Addressing.DialProblem = func(address string) string { return problems[address] }
-		if got := a.whyNoAnswer(agents); got != want {
+		a.cfg.DialProblem = func(address string) string { return problems[address] }
+		if got := strings.Join(a.whyNoAnswer(agents).Sentences(), "; "); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -52,9 +55,8 @@ func TestRefusedJoinIsNotBlamedOnTheNetwork(t *testing.T) {
 	const failed = "the last join failed"
 	for want, refusing := range map[string][]string{checkJoin + "; " + failed: nil, failed: {"a:1: another key"}} {
 		a := new(Agent)
-		a.cfg.Addressing.JoinFailed = func() string { return failed }
 		a.cfg.Bootstrap.ForeignTargets = func() ([]string, bool) { return refusing, true }
-		if got := a.joinAdvice(); got != want {
+		if got := a.joinAdvice(finding.JoinFailed.Each(failed)); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

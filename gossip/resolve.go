@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/netip"
 	"time"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 const (
@@ -16,14 +18,14 @@ const (
 	addressesMax = 16
 )
 
-// LookupProblem names a join target whose latest lookup has failed, and says what to do. It returns "" if there is none.
-func (p *Pool) LookupProblem() string {
+// LookupProblem names a join target whose latest lookup has failed. It returns nil if there is none.
+func (p *Pool) LookupProblem() *finding.Finding {
 	for _, t := range p.targets {
 		if err, _ := p.lookupErrors.Load(t.host); err != nil {
-			return fmt.Sprintf("cannot resolve a name in --join (%v): check the name, and this host's name servers", err)
+			return finding.Unresolved.New(err)
 		}
 	}
-	return ""
+	return nil
 }
 
 // lookup returns the addresses of a name. It must stop when ctx ends.

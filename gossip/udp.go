@@ -1,7 +1,6 @@
 package gossip
 
 import (
-	"fmt"
 	"io"
 	"log/slog"
 	"net/netip"
@@ -10,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 const (
@@ -50,7 +51,7 @@ func (f udpFilter) Write(line []byte) (int, error) {
 		if blocked {
 			message = "UDP is blocked"
 		}
-		f.pool.log.Warn(message, slog.String("detail", detail))
+		f.pool.log.Warn(message, slog.String("detail", finding.Sentence(detail)))
 	}
 	return f.next.Write(line)
 }
@@ -73,35 +74,31 @@ func (w *udpWatch) failed(agent string) bool {
 	return w.failures == udpFailuresMin
 }
 
-// UDPProblem returns a message that says where UDP fails and what to do, or "" if UDP works.
-func (p *Pool) UDPProblem() string {
+// UDPProblem says where UDP fails, or returns nil if UDP works.
+func (p *Pool) UDPProblem() *finding.Finding {
 	problem, _ := p.diagnoseUDP()
 	return problem
 }
 
 // diagnoseUDP is UDPProblem. blocked is true if the agent knows no cause but the network or overload.
-func (p *Pool) diagnoseUDP() (problem string, blocked bool) {
+func (p *Pool) diagnoseUDP() (problem *finding.Finding, blocked bool) {
 	port, keys, loopback := p.gossipAddress().Port(), p.metadata().keys, p.ownLoopback()
 	w := &p.udp
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.failures < udpFailuresMin || time.Since(w.last) >= udpQuiet {
-		return "", false
+		return nil, false
 	}
 	if loopback != "" && p.onAnotherHost(w.agents) {
-		return "this agent has the loopback address " + loopback +
-			", which other hosts cannot reach: change --bind or --advertise", false
+		return finding.UDPOnLoopback.New(loopback), false
 	}
-	if names := p.withoutCommonKey(keys, w.agents); len(names) > 0 && !w.unsent {
-		return "gossip cannot decrypt the packets of " + strings.Join(names, ", ") +
-			", with which this agent has no key in common: give all hosts the same key file", false
+	if w.unsent {
+		return finding.UDPNotSent.New(port), true
 	}
-	cause, otherwise := "this host's firewall does not let gossip send UDP", ""
-	if !w.unsent {
-		cause = "gossip reaches " + strings.Join(w.agents, ", ") + " over TCP, but not over UDP"
-		otherwise = "; if the port is open, look for an overloaded host, lost packets or a full link"
+	if names := p.withoutCommonKey(keys, w.agents); len(names) > 0 {
+		return finding.UDPWithoutKey.New(strings.Join(names, ", ")), false
 	}
-	return fmt.Sprintf("%s: allow UDP port %d between all hosts; until then, agents learn late of hosts that come or go%s", cause, port, otherwise), true
+	return finding.UDPUnanswered.New(strings.Join(w.agents, ", "), port), true
 }
 
 // ownLoopback returns the address on which this agent listens, or that it advertises, if that is a loopback address.

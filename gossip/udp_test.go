@@ -7,12 +7,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 func TestBlockedUDPIsLoggedOnce(t *testing.T) {
 	for line, want := range map[string]string{
-		"[WARN] memberlist: Was able to connect to h#2#1f over TCP but UDP probes failed, network may be misconfigured":                     "gossip reaches h#2 over TCP, but not over UDP: allow UDP port 7946 between all hosts; until then, agents learn late of hosts that come or go; if the port is open, look for an overloaded host",
-		"[ERR] memberlist: Failed to send gossip to 10.0.0.2:7946: write udp 10.0.0.1:7946->10.0.0.2:7946: sendto: operation not permitted": "does not let gossip send UDP: allow UDP port 7946",
+		"[WARN] memberlist: Was able to connect to h#2#1f over TCP but UDP probes failed, network may be misconfigured":                     "gossip reaches h#2 over TCP, but not over UDP; allow UDP port 7946 between all hosts; until then, agents learn late of hosts that come or go; if the port is open, look for an overloaded host",
+		"[ERR] memberlist: Failed to send gossip to 10.0.0.2:7946: write udp 10.0.0.1:7946->10.0.0.2:7946: sendto: operation not permitted": "does not let gossip send UDP; allow UDP port 7946",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var out journal
@@ -25,18 +27,18 @@ func TestBlockedUDPIsLoggedOnce(t *testing.T) {
 				}
 			}
 			fail(10, udpQuiet)
-			if got := p.UDPProblem(); got != "" {
+			if got := finding.Sentence(p.UDPProblem()); got != "" {
 				t.Errorf("after single lost packets: %q", got)
 			}
 			fail(100, time.Second)
-			if got := p.UDPProblem(); !strings.Contains(got, want) {
+			if got := finding.Sentence(p.UDPProblem()); !strings.Contains(got, want) {
 				t.Errorf("the problem is %q, want %q", got, want)
 			}
 			if out.count("level=WARN", "UDP is blocked", want) != 1 || out.count("level=DEBUG") != out.count()-1 {
 				t.Errorf("the log has\n%s", out.text.String())
 			}
 			time.Sleep(udpQuiet)
-			if got := p.UDPProblem(); got != "" {
+			if got := finding.Sentence(p.UDPProblem()); got != "" {
 				t.Errorf("when UDP works again: %q", got)
 			}
 		})
@@ -51,7 +53,7 @@ func TestAWrongKeyIsNotBlamedOnTheFirewall(t *testing.T) {
 			for range udpFailuresMin {
 				p.udp.failed("h2")
 			}
-			if got := p.UDPProblem(); !strings.Contains(got, want) {
+			if got := finding.Sentence(p.UDPProblem()); !strings.Contains(got, want) {
 				t.Errorf("got %q, want %q", got, want)
 			}
 		})

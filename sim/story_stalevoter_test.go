@@ -61,7 +61,7 @@ func TestStoryMajorityElectsNoLeader(t *testing.T) {
 		}
 		time.Sleep(20 * time.Second)
 		for _, m := range []*Member{stale, promoted, c.Forwarders[0]} {
-			if got := c.statusAt(m).Doing; got != "2 of 3 voters answer, but elect no leader: see "+advice {
+			if got := c.statusAt(m).Doing; got != "2 of 3 voters answer, but elect no leader; see "+advice {
 				c.Fatal("the status of %s says %q", m.Host.Name, got)
 			}
 		}

@@ -2,9 +2,10 @@ package trust
 
 import (
 	"crypto/x509"
-	"fmt"
 	"slices"
 	"time"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 // renewalNotice is the most notice that an agent gives before a certificate expires.
@@ -39,21 +40,21 @@ func (g *Guard) ChainExpires() time.Time {
 	return time.Time{}
 }
 
-// ExpiringCA names the CA that makes the chain expire before this agent's own certificate, with the date and the cure.
-// It returns "" if there is none, or if more than seven days are left.
-func (g *Guard) ExpiringCA() string {
+// ExpiringCA names the CA that makes the chain expire before this agent's own certificate.
+// It returns nil if there is none, or if more than seven days are left.
+func (g *Guard) ExpiringCA() *finding.Finding {
 	c, now := g.currentCertificate(), time.Now()
 	if c == nil {
-		return ""
+		return nil
 	}
 	ca := c.firstToExpire(now)
 	switch {
 	case ca == c.chain[0] || ca.NotAfter.Sub(now) >= renewalNotice:
-		return ""
+		return nil
 	case now.After(ca.NotAfter):
-		return g.nameOf(c, ca) + " " + validityProblem(ca, now)
+		return finding.CAExpired.New(g.nameOf(c, ca), validityProblem(ca, now))
 	}
-	return fmt.Sprintf("%s expires at %s: renew it", g.nameOf(c, ca), ca.NotAfter.UTC().Format(dateLayout))
+	return finding.CAExpires.New(g.nameOf(c, ca), ca.NotAfter.UTC().Format(dateLayout))
 }
 
 func (g *Guard) currentCertificate() *credential {

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 const day = 24 * time.Hour
@@ -49,7 +51,7 @@ func TestChainExpires(t *testing.T) {
 		{"the own certificate is first", []days{{0, 365}}, days{}, 99, 100, ""},
 		{"it ends with its root", []days{{0, 100}}, days{}, 99, 100, ""},
 		{"the root is first", []days{{0, 50}}, days{}, 42, 50, ""},
-		{"the root ends soon", []days{{0, 50}}, days{}, 44, 50, `ca.pem: the CA "CN=root" expires at 2000-02-20 00:00:00 UTC: renew it`},
+		{"the root ends soon", []days{{0, 50}}, days{}, 44, 50, `ca.pem: the CA "CN=root" expires at 2000-02-20 00:00:00 UTC; renew it`},
 		{"the root has ended", []days{{0, 50}}, days{}, 51, 50, `ca.pem: the CA "CN=root" expired at 2000-02-20`},
 		{"both have ended", []days{{0, 50}}, days{}, 101, 50, `ca.pem: the CA "CN=root" expired at 2000-02-20`},
 		{"an intermediate is first", []days{{0, 50}}, days{0, 30}, 29, 30, `cert.pem: the CA "CN=middle" in it expires at`},
@@ -89,7 +91,7 @@ func TestChainExpires(t *testing.T) {
 				if !g.ChainExpires().Equal(start.Add(c.ends*day)) || !g.Expires().Equal(start.Add(100*day)) {
 					t.Errorf("the chain expires at %v, and the own certificate at %v", g.ChainExpires(), g.Expires())
 				}
-				warning := g.ExpiringCA()
+				warning := finding.Sentence(g.ExpiringCA())
 				if (warning == "") != (c.warning == "") || !strings.Contains(warning, c.warning) {
 					t.Errorf("the warning is %q, want %q", warning, c.warning)
 				}
@@ -132,7 +134,7 @@ func TestExpiringRootIsNamedInItsOwnFile(t *testing.T) {
 	}
 	write(t, cfg.Cert, string(leaf)+root.pem())
 	write(t, cfg.CA, root.pem())
-	if got := open(t, cfg).ExpiringCA(); !strings.HasPrefix(got, "--tls-ca ") {
+	if got := finding.Sentence(open(t, cfg).ExpiringCA()); !strings.HasPrefix(got, "--tls-ca ") {
 		t.Errorf("the warning is %q", got)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 // addressRemarks returns warnings about Bind and Advertise. They are not errors: a proxy can make loopback
@@ -22,7 +24,7 @@ func (o Options) addressRemarks() (remarks []string) {
 	case err == nil && !o.bindFollowsHost() && hostLacks(bind):
 		remarks = append(remarks, notOwnAddress(o.Bind))
 	}
-	if remark := o.loopbackRemark(); remark != "" {
+	if remark := finding.Sentence(o.loopbackRemark()); remark != "" {
 		remarks = append(remarks, remark)
 	}
 	return remarks
@@ -33,29 +35,28 @@ func notOwnAddress(bind string) string {
 		"The outer address of a NAT belongs in --advertise"
 }
 
-// loopbackRemark returns a warning if the settings expect other hosts, but a loopback address keeps them out.
+// loopbackRemark returns a finding if the settings expect other hosts, but a loopback address keeps them out.
 // Otherwise it returns "".
-func (o Options) loopbackRemark() string {
-	const cure = "set --bind to this host's address, interface or subnet"
+func (o Options) loopbackRemark() *finding.Finding {
 	bind, advertised := o.addresses()
 	remote := slices.IndexFunc(o.Join, mayBeRemote)
 	switch {
 	case bind.IsLoopback() && !advertised.IsLoopback():
-		return fmt.Sprintf("--advertise %s sends other agents to an address at which this one does not listen, because --bind is the loopback address %s: %s", advertised, bind, cure)
+		return finding.LoopbackBehindAdvertise.New(advertised, bind)
 	case remote < 0 || !advertised.IsLoopback():
-		return ""
+		return nil
 	case bind.IsLoopback():
-		return fmt.Sprintf("--bind %s is a loopback address, which other hosts cannot reach, but --join names %s: %s", o.Bind, o.Join[remote], cure)
+		return finding.LoopbackBind.New(o.Bind, o.Join[remote])
 	}
-	return fmt.Sprintf("--advertise %s is a loopback address, which other hosts cannot reach, but --join names %s: give the address at which they reach this host", advertised, o.Join[remote])
+	return finding.LoopbackAdvertise.New(advertised, o.Join[remote])
 }
 
-// outerRemark says what to check if Advertise is not an address of this host. Otherwise it returns "".
-func (o Options) outerRemark() string {
+// outerRemark returns a finding if Advertise is not an address of this host.
+func (o Options) outerRemark() *finding.Finding {
 	if bind, advertised := o.addresses(); advertised == bind || !hostLacks(advertised) {
-		return ""
+		return nil
 	}
-	return "--advertise " + o.Advertise + " is not an address of this host: check that it is up to date, and that a NAT forwards the gossip and peer ports from there"
+	return finding.OuterAddress.New(o.Advertise)
 }
 
 // mayBeRemote reports whether a join target may be another host. It asks no name server, so that a start

@@ -216,13 +216,12 @@ func (d *Daemon) openAgent() error {
 		Network: d.client, Self: d.self, Detours: !d.opt.acceptsPlaintext(), Gossip: poolView{d.pool}, Store: recoveryDisk{d.data, d.log},
 		Open: d.openWatchedStores, Transport: d.transport,
 		Bootstrap: membership.DefaultConfig(), Consensus: consensus.DefaultConfig(),
-		Host: d.host(), UDPProblem: d.pool.UDPProblem, NameOfStopped: d.pool.NameOfStopped,
+		Host: d.host(), Findings: d.findings(), DialProblem: d.trust.DialProblem, NameOfStopped: d.pool.NameOfStopped,
 		Gone: d.kernel.gone, Tenants: d.tenants.forAgent(), Log: d.log,
 		Admit: host.limiter.Admit, Limits: host.limiter.Limits(), Policy: host.policy, Audit: host.services.Audit, Caller: host.services.Caller,
 		TracerProvider: d.opt.Telemetry.TracerProvider(), Metrics: d.opt.Telemetry.Instruments(),
 	}
 	cfg.Joins, cfg.PreferLeader = len(d.opt.Join) > 0, d.opt.PreferLeader
-	cfg.Problems, cfg.CertificateProblem, cfg.ExpiringCA = &d.problems, d.certificateProblem, d.trust.ExpiringCA
 	cfg.Zone, cfg.Machine = d.opt.Zone, d.opt.Machine
 	if d.opt.ReplaceAfter != never {
 		cfg.ReplaceAfter, cfg.ReplaceSooner = time.Duration(d.opt.ReplaceAfter), !d.opt.ReplaceAfterGiven
@@ -239,10 +238,6 @@ func (d *Daemon) openAgent() error {
 	cfg.Consensus.LeaderLease = cfg.Consensus.HeartbeatTimeout
 	cfg.Consensus.SnapshotInterval = d.opt.SnapshotInterval
 	cfg.Consensus.ApplyTimeout = max(cfg.Consensus.ApplyTimeout, 3*(cfg.Consensus.HeartbeatTimeout+cfg.Consensus.ElectionTimeout))
-	cfg.Addressing = agent.Addressing{
-		Loopback: d.opt.loopbackRemark(), Outer: d.opt.outerRemark(),
-		Unresolved: d.pool.LookupProblem, JoinFailed: d.pool.JoinProblem, DialProblem: d.trust.DialProblem,
-	}
 	d.adaptToDev(&cfg)
 	if d.agent, err = agent.New(cfg); err != nil {
 		return fmt.Errorf("create the agent: %w", err)

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/service"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/internal/mtu"
 	"github.com/raftlock/raftlock/link"
@@ -85,8 +85,8 @@ func (d *Daemon) watchKeys(ctx context.Context) error {
 		watchExpiry(ctx, d.trust.ExpiresSoon, func() { d.warnOfExpiry(d.trust.Expires(), "path", d.opt.TLSCert) })
 	})
 	warning.Go(func() {
-		soon := func() bool { return d.trust.ExpiringCA() != "" }
-		watchExpiry(ctx, soon, func() { d.warnOfExpiry(d.trust.ChainExpires(), key.Reason, d.trust.ExpiringCA()) })
+		soon := func() bool { return d.trust.ExpiringCA() != nil }
+		watchExpiry(ctx, soon, func() { d.warnOfExpiry(d.trust.ChainExpires(), key.Reason, finding.Sentence(d.trust.ExpiringCA())) })
 	})
 	return d.trust.Run(ctx)
 }
@@ -102,20 +102,12 @@ func (d *Daemon) warnOfExpiry(end time.Time, attribute, name string) {
 
 // certificateRefused says why new connections with other agents fail, if the dates of its certificate or
 // its CA are the cause. A sole voter that knows no other agent needs no connection.
-func (d *Daemon) certificateRefused() error {
+func (d *Daemon) certificateRefused() *finding.Finding {
 	err := d.trust.CheckValidity()
 	if err == nil || len(d.agent.Raft().Servers()) == 1 && len(d.pool.All()) <= 1 {
 		return nil
 	}
-	return fmt.Errorf("new connections with other agents fail: %w", err)
-}
-
-// certificateProblem is certificateRefused for the status.
-func (d *Daemon) certificateProblem() string {
-	if err := d.certificateRefused(); err != nil {
-		return strings.ToValidUTF8(err.Error(), "?")
-	}
-	return ""
+	return finding.Certificate.New(err)
 }
 
 const (

@@ -5,6 +5,7 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -124,7 +125,10 @@ func (d *Daemon) reloadFaults() (faults []error) {
 		if d.opt.KeyIsCredential {
 			keys = nil // the file is only a copy, which systemd makes again at each start
 		}
-		faults = append(faults, keys, certificate, d.certificateRefused())
+		faults = append(faults, keys, certificate)
+		if refused := d.certificateRefused(); refused != nil {
+			faults = append(faults, errors.New(refused.Text))
+		}
 	}
 	if d.rules != nil {
 		faults = append(faults, d.rules.reloadError())

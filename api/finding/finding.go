@@ -95,7 +95,15 @@ func (r *Row) Each(values ...string) (list List) {
 func (r *Row) Is(f *Finding) bool { return f.GetCode() == r.Code }
 
 // In reports whether one of the findings has this row's code.
-func (r *Row) In(list List) bool { return slices.ContainsFunc(list, r.Is) }
+func (r *Row) In(list List) bool { return r.From(list) != nil }
+
+// From returns the first of the findings that has this row's code, or nil.
+func (r *Row) From(list List) *Finding {
+	if i := slices.IndexFunc(list, r.Is); i >= 0 {
+		return list[i]
+	}
+	return nil
+}
 
 // Sentence joins the text and the cure of f. It returns "" for nil.
 func Sentence(f *Finding) string {

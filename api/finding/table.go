@@ -31,12 +31,13 @@ var (
 		Text: "{sentence}",
 	})
 	AddressLost = row(Row{
-		Code: "address_lost", Severity: Problem, Hides: []string{"voters_down"}, Manual: "docs/network.md",
-		Text: "this host no longer has the address {address}, so other agents cannot connect to it: {cause}",
+		Code: "address_lost", Severity: Problem, Manual: "docs/operate.md#addresses",
+		Hides: []string{"no_answer", "silent_member", "unlinked_member", "not_in_gossip", "udp", "own_loopback", "loopback", "outer_address", "voters_down"},
+		Text:  "this host no longer has the address {address}, so other agents cannot connect to it: {cause}",
 	})
 	Certificate = row(Row{
-		Code: "certificate", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/security.md",
-		Text: "{error}",
+		Code: "certificate", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/operate.md#keys-and-certificates",
+		Text: "new connections with other agents fail: {error}",
 	})
 	TenantLink = row(Row{
 		Code: "tenant_link", Severity: Problem, Symptom: true, Manual: "docs/tenants.md",
@@ -66,13 +67,31 @@ var (
 		Cure: "release locks, or ask the cluster's operator for a higher quota",
 	})
 	TenantToken = row(Row{
-		Code: "tenant_token", Severity: Problem, Manual: "docs/tenants.md",
-		Text: "{sentence}",
+		Code: "tenant_token", Severity: Problem, Manual: "docs/operate.md#a-restart-would-fail",
+		Text: "with these files a restart would fail, so correct them first: --token-file {file} has no token of tenant {tenant}",
+		Cure: "put the right one back, or ask the cluster's operator to add its hash",
 	})
-	Obstacle = row(Row{
-		Code: "obstacle", Severity: Problem, Symptom: true, Manual: "docs/repair.md#there-is-no-leader",
-		Text: "{sentence}",
+	VotersUnreachable = row(Row{
+		Code: "voters_unreachable", Severity: Problem, Symptom: true, Manual: "docs/repair.md#a-host-is-cut-off",
+		Text: "{what foreign_target and no_answer say}",
 	})
+	LeaderUnreachable = row(Row{
+		Code: "leader_unreachable", Severity: Problem, Symptom: true, Manual: "docs/repair.md#a-host-is-cut-off",
+		Text: "cannot connect to the leader {agent} at {address}",
+	})
+	NoLog = row(Row{
+		Code: "no_log", Severity: Problem, Symptom: true, Manual: "docs/repair.md#if-the-cluster-never-had-a-leader",
+		Text: "no voter that answers has a log", Cure: "see {manual}",
+	})
+	ElectionStuck = row(Row{
+		Code: "election_stuck", Severity: Problem, Symptom: true, Manual: "docs/repair.md#if-a-majority-answers-but-elects-no-leader",
+		Text: "{answering} of {voters} voters answer, but elect no leader", Cure: "see {manual}",
+	})
+	LeaderDiskHangs = row(Row{
+		Code: "too_few_disks", Severity: Problem, Symptom: true, Manual: "docs/operate.md#the-disk-hangs",
+		Text: "the disk of the leader {agent} hangs",
+	})
+	TooFewDisks  = LeaderDiskHangs.or("too few voters can write, because the disk hangs on {agents}", "")
 	RestartFails = row(Row{
 		Code: "restart_fails", Severity: Problem, Manual: "docs/operate.md#a-restart-would-fail",
 		Text: "with these files a restart would fail, so correct them first: {errors}",
@@ -91,7 +110,108 @@ var (
 	})
 )
 
-// What an agent finds when it surveys the members.
+// This advice is for a host that answers at only one of its ports. A host that has just stopped
+// or started looks the same for some seconds, and so does one that is too overloaded to report that.
+const (
+	checkPeerPort   = "if this persists, check the firewall (TCP, the peer port)" + checkPath
+	checkAddress    = "if this persists, check that the agent still listens at that address, the firewall (TCP, the peer port)" + checkPath
+	checkGossipPort = "if this persists, check the firewall (UDP and TCP, the gossip port)" + checkPath
+	checkPath       = " and the load on both hosts, and look for lost packets or a full link"
+)
+
+// What an agent finds out about the network.
+var (
+	ForeignTarget = row(Row{
+		Code: "foreign_target", Severity: Outlook, Manual: "docs/operate.md#keys-and-certificates",
+		Text: "no connection to {target and error}",
+	})
+	NoAnswer = row(Row{
+		Code: "no_answer", Severity: Outlook, Manual: "docs/operate.md#firewalls",
+		Text: "this agent gets no answer from {agents}", Cure: checkPeerPort,
+	})
+	SilentMember = row(Row{
+		Code: "silent_member", Severity: Outlook, Manual: "docs/operate.md#firewalls",
+		Text: "the leader gets no answer from {agent} at {address}", Cure: checkAddress,
+	})
+	UnlinkedMember = row(Row{
+		Code: "unlinked_member", Severity: Outlook, Manual: "docs/operate.md#firewalls",
+		Text: "{agent} answers the leader, but has no connection to it", Cure: checkPeerPort,
+	})
+	UnheardMember = row(Row{
+		Code: "not_in_gossip", Severity: Outlook, Manual: "docs/operate.md#firewalls",
+		Text: "{agent} answers the leader, but gossip does not hear it", Cure: checkGossipPort,
+	})
+	UnheardLeader = UnheardMember.or("the leader {agent} answers, but gossip does not hear it", checkGossipPort)
+	UDPNotSent    = row(Row{
+		Code: "udp", Severity: Outlook, Manual: "docs/operate.md#firewalls",
+		Text: "this host's firewall does not let gossip send UDP",
+		Cure: "allow UDP port {port} between all hosts; until then, agents learn late of hosts that come or go",
+	})
+	UDPUnanswered = UDPNotSent.or("gossip reaches {agents} over TCP, but not over UDP",
+		UDPNotSent.Cure+"; if the port is open, look for an overloaded host, lost packets or a full link")
+	UDPWithoutKey = UDPNotSent.or("gossip cannot decrypt the packets of {agents}, with which this agent has no key in common",
+		"give all hosts the same key file")
+	UDPOnLoopback = UDPNotSent.or("this agent has the loopback address {address}, which other hosts cannot reach", "change --bind or --advertise")
+	LoopbackBind  = row(Row{
+		Code: "own_loopback", Severity: Outlook, Manual: "docs/operate.md#addresses",
+		Text: "--bind {address} is a loopback address, which other hosts cannot reach, but --join names {target}",
+		Cure: "set --bind to this host's address, interface or subnet",
+	})
+	LoopbackAdvertise = LoopbackBind.or("--advertise {address} is a loopback address, which other hosts cannot reach, but --join names {target}",
+		"give the address at which they reach this host")
+	LoopbackBehindAdvertise = LoopbackBind.or("--advertise {advertised} sends other agents to an address at which this one does not listen, "+
+		"because --bind is the loopback address {address}", LoopbackBind.Cure)
+	LoopbackMember = row(Row{
+		Code: "loopback", Severity: Outlook, Manual: "docs/operate.md#addresses",
+		Text: "{agent} has the loopback address {address}, which other hosts cannot reach", Cure: "change --bind or --advertise there",
+	})
+	Unresolved = row(Row{
+		Code: "unresolved", Severity: Outlook, Manual: "docs/operate.md#a-first-start",
+		Text: "cannot resolve a name in --join ({error})", Cure: "check the name, and this host's name servers",
+	})
+	JoinFailed = row(Row{
+		Code: "join_failed", Severity: Outlook, Manual: "docs/operate.md#a-first-start",
+		Text: "{why the last join failed}",
+	})
+	OuterAddress = row(Row{
+		Code: "outer_address", Severity: Outlook, Manual: "docs/operate.md#addresses",
+		Text: "--advertise {address} is not an address of this host",
+		Cure: "check that it is up to date, and that a NAT forwards the gossip and peer ports from there",
+	})
+)
+
+// What an agent finds out about the members' hosts.
+var (
+	DiskHangs = row(Row{
+		Code: "disk_hangs", Severity: Outlook, Manual: "docs/operate.md#the-disk-hangs",
+		Text: "the disk of {agent} hangs",
+	})
+	DiskRefuses = row(Row{
+		Code: "disk_refuses", Severity: Outlook, Hides: []string{"disk_nearly_full"}, Manual: "docs/operate.md#the-disk-refuses-writes",
+		Text: "the disk of {agent} refuses writes: {error}",
+	})
+	DiskNearlyFull = row(Row{
+		Code: "disk_nearly_full", Severity: Outlook, Manual: "docs/repair.md#a-disk-is-nearly-full",
+		Text: "the disk of {agent} is nearly full: it has room for {room} of locks and sessions, and they take {size}",
+	})
+	DiskSlow = row(Row{
+		Code: "disk_slow", Severity: Outlook, Manual: "docs/repair.md#a-voter-is-slow",
+		Text: "the disk of {agent} is slow: a write takes {delay}",
+	})
+	ShortOfCPU = row(Row{
+		Code: "short_of_cpu", Severity: Outlook, Manual: "docs/repair.md#a-voter-is-slow",
+		Text: "{agent} is short of CPU time: its agent waits {delay} for a CPU",
+	})
+	NotCounted = row(Row{
+		Code: "not_counted", Severity: Outlook, Manual: "docs/repair.md#a-voter-does-not-count",
+		Text: "{agent} does not count: {reason}",
+	})
+	CAExpires = row(Row{
+		Code: "ca_expires", Severity: Outlook, Manual: "docs/security.md",
+		Text: "{certificate} expires at {date}", Cure: "renew it",
+	})
+	CAExpired = CAExpires.or("{certificate} {error}", "")
+)
 
 // What the leader finds, and what it plans.
 

@@ -114,8 +114,8 @@ func TestAlertForBlockedUDP(t *testing.T) {
 	deaf.block(t, rule{protocol: "udp", port: 7946, direction: "in", action: "drop"})
 	mute.block(t, rule{protocol: "udp", port: 7946, direction: "out", action: "drop"})
 	p.fires(hasProblem+deaf.name+" gossip", hasProblem+mute.name+" gossip")
-	deaf.says(t, "agent3 over TCP, but not over UDP: allow UDP port 7946")
-	mute.says(t, "does not let gossip send UDP: allow UDP port 7946")
+	deaf.says(t, "agent3 over TCP, but not over UDP; allow UDP port 7946")
+	mute.says(t, "does not let gossip send UDP; allow UDP port 7946")
 	for _, a := range []*agent{deaf, mute} {
 		log, err := os.ReadFile(a.log.Name())
 		must(t, err)

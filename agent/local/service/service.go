@@ -80,11 +80,11 @@ type Peered interface {
 	// Members returns the Raft configuration, and what the leader at this address is going to
 	// change. If that leader does not answer, it returns what this agent itself knows.
 	Members(ctx context.Context, leader string) *linkpb.MembersAnswer
-	// Survey is like Members, but adds names and diagnoses problems. obstacle, if not empty,
+	// Survey is like Members, but adds names and diagnoses problems. obstacle, if not nil,
 	// explains why this host's applications cannot get locks.
-	Survey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle string)
+	Survey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle *finding.Finding)
 	// BriefSurvey is Survey for a brief status. It needs a reachable leader, and leaves out all names and causes.
-	BriefSurvey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle string)
+	BriefSurvey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle *finding.Finding)
 	// TenantLinks asks the leader for its tenants, and for the links of one of them.
 	TenantLinks(ctx context.Context, tenant string) (*linkpb.MembersAnswer, error)
 	// Order forwards an administrator's request to the leader.

@@ -34,9 +34,13 @@ func (*standIn) TenantLinks(context.Context, string) (*linkpb.MembersAnswer, err
 	return nil, plain.ErrNotSent
 }
 
-func (*standIn) Survey(context.Context, string) (*linkpb.MembersAnswer, string) { return nil, "" }
+func (*standIn) Survey(context.Context, string) (*linkpb.MembersAnswer, *finding.Finding) {
+	return nil, nil
+}
 
-func (*standIn) BriefSurvey(context.Context, string) (*linkpb.MembersAnswer, string) { return nil, "" }
+func (*standIn) BriefSurvey(context.Context, string) (*linkpb.MembersAnswer, *finding.Finding) {
+	return nil, nil
+}
 
 func (*standIn) HasReplica() bool { return false }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/agent/local/uplink"
+	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/internal/briefstatus"
 	"github.com/raftlock/raftlock/link"
@@ -122,9 +123,9 @@ func (a *silentLeader) Plain() *plain.Client { return a.client }
 
 func (*silentLeader) LeaderLink() (string, string, uint64, bool) { return "2", "b", 7, true }
 
-func (a *silentLeader) Survey(context.Context, string) (*linkpb.MembersAnswer, string) {
+func (a *silentLeader) Survey(context.Context, string) (*linkpb.MembersAnswer, *finding.Finding) {
 	a.Send(nil)
-	return nil, ""
+	return nil, nil
 }
 
 func (a *silentLeader) Send(*link.Up) {
@@ -133,9 +134,9 @@ func (a *silentLeader) Send(*link.Up) {
 	a.asked++
 }
 
-func (a *silentLeader) BriefSurvey(context.Context, string) (*linkpb.MembersAnswer, string) {
+func (a *silentLeader) BriefSurvey(context.Context, string) (*linkpb.MembersAnswer, *finding.Finding) {
 	a.Send(nil)
-	return nil, ""
+	return nil, nil
 }
 
 // The probes of a whole fleet must not add to the load of a failover.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -25,12 +26,12 @@ func (unpeered) Members(context.Context, string) *linkpb.MembersAnswer {
 	return &linkpb.MembersAnswer{}
 }
 
-func (unpeered) Survey(context.Context, string) (members *linkpb.MembersAnswer, obstacle string) {
-	return &linkpb.MembersAnswer{}, ""
+func (unpeered) Survey(context.Context, string) (members *linkpb.MembersAnswer, obstacle *finding.Finding) {
+	return &linkpb.MembersAnswer{}, nil
 }
 
-func (unpeered) BriefSurvey(context.Context, string) (members *linkpb.MembersAnswer, obstacle string) {
-	return &linkpb.MembersAnswer{}, ""
+func (unpeered) BriefSurvey(context.Context, string) (members *linkpb.MembersAnswer, obstacle *finding.Finding) {
+	return &linkpb.MembersAnswer{}, nil
 }
 
 func (unpeered) TenantLinks(context.Context, string) (*linkpb.MembersAnswer, error) {

@@ -18,7 +18,7 @@ func (s *Sidecar) Problems() finding.List { return s.problems(nil) }
 func (s *Sidecar) problems(use *linkpb.TenantUse) finding.List {
 	list := s.cfg.Problems.List()
 	list.Add(finding.TenantLink.Each(s.router.Trouble())...)
-	list.Add(finding.TenantToken.Each(s.unknownToken(use))...)
+	list.Add(s.unknownToken(use))
 	if s.ClusterID() == "" {
 		list.Add(finding.NoCluster.New("looking for the leader"))
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -26,14 +27,13 @@ func (s *Sidecar) readToken() (string, error) {
 	return token, nil
 }
 
-// unknownToken says that the servers would refuse the token that is now in the file, or returns "". Only the leader
+// unknownToken says that the servers would refuse the token that is now in the file, or returns nil. Only the leader
 // can tell. It cannot for a ServiceAccount token, which is in no tenants file. use may be nil.
-func (s *Sidecar) unknownToken(use *linkpb.TenantUse) string {
+func (s *Sidecar) unknownToken(use *linkpb.TenantUse) *finding.Finding {
 	if !use.GetTokenInFileUnknown() || s.tokenIsJWT.Load() {
-		return ""
+		return nil
 	}
-	return "with these files a restart would fail, so correct them first: --token-file " + s.cfg.TokenFile +
-		" has no token of tenant " + use.Name + ": put the right one back, or ask the cluster's operator to add its hash"
+	return finding.TenantToken.New(s.cfg.TokenFile, use.Name)
 }
 
 // followToken reads the login token until ctx ends. It has its own goroutine, so that a slow disk delays

@@ -4,7 +4,6 @@ package recording
 
 import (
 	"slices"
-	"sync/atomic"
 
 	"github.com/raftlock/raftlock/agent"
 	"github.com/raftlock/raftlock/agent/local/tenant"
@@ -22,23 +21,16 @@ const (
 )
 
 // findings tells an agent of faults, as the daemon does.
-type findings struct {
-	board   finding.Board
-	expired atomic.Bool
-}
+type findings struct{ board finding.Board }
 
-func (f *findings) connectAgent(cfg *agent.Config) {
-	cfg.Problems = &f.board
-	cfg.CertificateProblem = func() string { return certificateExpired.textIf(f.expired.Load()) }
-}
+func (f *findings) connectAgent(cfg *agent.Config) { cfg.Findings = f.board.List }
 
 func (f *findings) connectSidecar(cfg *tenant.Config) { cfg.Problems = &f.board }
 
 // set replaces the faults of the host.
 func (f *findings) set(faults []fault) {
-	f.expired.Store(slices.Contains(faults, certificateExpired))
 	for row, one := range map[*finding.Row]fault{
-		finding.DataDeleted: dataDeleted, finding.AddressLost: addressLost, finding.RestartFails: restartFails,
+		finding.DataDeleted: dataDeleted, finding.AddressLost: addressLost, finding.Certificate: certificateExpired, finding.RestartFails: restartFails,
 	} {
 		var found *finding.Finding
 		if slices.Contains(faults, one) {
@@ -46,11 +38,4 @@ func (f *findings) set(faults []fault) {
 		}
 		f.board.Set(row, found)
 	}
-}
-
-func (f fault) textIf(present bool) string {
-	if present {
-		return string(f)
-	}
-	return ""
 }

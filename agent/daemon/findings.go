@@ -1,0 +1,14 @@
+package daemon
+
+import "github.com/raftlock/raftlock/api/finding"
+
+// findings returns agent.Config.Findings. It judges the settings only once.
+func (d *Daemon) findings() func() finding.List {
+	loopback, outer := d.opt.loopbackRemark(), d.opt.outerRemark()
+	return func() finding.List {
+		list := d.problems.List()
+		list.Add(loopback, outer, d.certificateRefused(), d.trust.ExpiringCA(), d.pool.UDPProblem(), d.pool.LookupProblem())
+		list.Add(finding.JoinFailed.Each(d.pool.JoinProblem())...)
+		return list
+	}
+}
