@@ -549,6 +549,23 @@ components:
           description: All agents.
           type: array
           items: {$ref: "#/components/schemas/Node"}
+        findings:
+          description: What this agent has found, with the most urgent problem first. Absent if there is nothing.
+          type: array
+          items: {$ref: "#/components/schemas/Finding"}
+    Finding:
+      type: object
+      required: [code, severity, text, manual]
+      properties:
+        code: {type: string, description: "A code from [the list of findings](findings.md). Later releases add codes."}
+        severity: {type: string, enum: [PROBLEM, STARTING, FAULT, OUTLOOK, WARNING]}
+        text: {type: string, description: What was observed. The words can change.}
+        cure: {type: string, description: What to do. Absent if the observation proves no cure.}
+        manual: {type: string, description: The page of the manual that says more.}
+        values:
+          description: The variable parts of `text` and `cure`, by name.
+          type: object
+          additionalProperties: {type: string}
     Node:
       type: object
       required: [id, name, address, state, alive]

@@ -39,7 +39,7 @@ func TestFieldsReachJSON(t *testing.T) {
 	checkFields(t, see, map[string][]string{
 		"it is for the history, which is read in another way": {"Change.unix_nanos", "WatchResponse.since_unix_nanos"},
 		"JSON lists the holders instead of counting them":     {"LockInfo.holders"},
-		"/cluster/info has only the members and the quorum; raftlock status and the metrics have the rest": {
+		"/cluster/info has only the members, the quorum and the findings; raftlock status and the metrics have the rest": {
 			"Node.cpu_delay_nanos", "Node.disk_delay_nanos", "Node.machine", "Node.not_counted", "Node.prefer_leader", "Node.slow",
 			"Node.state_max_bytes", "Node.version", "Node.zone",
 			"StatusResponse.agent", "StatusResponse.backlog", "StatusResponse.behind", "StatusResponse.certificate_expires_unix_nanos",
@@ -49,7 +49,7 @@ func TestFieldsReachJSON(t *testing.T) {
 			"StatusResponse.reach", "StatusResponse.server_id", "StatusResponse.sessions", "StatusResponse.starting",
 			"StatusResponse.state_bytes", "StatusResponse.state_max_bytes", "StatusResponse.tenants", "StatusResponse.tenants_fault",
 			"StatusResponse.totals", "StatusResponse.version", "StatusResponse.voters_wanted", "StatusResponse.waits",
-			"StatusResponse.warnings", "StatusResponse.replaced", "StatusResponse.findings",
+			"StatusResponse.warnings", "StatusResponse.replaced",
 		},
 	}, responses()...)
 }

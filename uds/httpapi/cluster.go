@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"strings"
 
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/api/health"
@@ -64,13 +65,23 @@ func (h *Handler) info(w http.ResponseWriter, r *http.Request) {
 // clusterInfo is the answer of /cluster/info. Its field names are fixed (design section
 // 11).
 type clusterInfo struct {
-	ClusterID  string     `json:"cluster_id"`
-	LeaderID   string     `json:"leader_id"`
-	Leader     string     `json:"leader"`
-	Term       uint64     `json:"term"`
-	QuorumSize uint32     `json:"quorum_size"`
-	HasQuorum  bool       `json:"has_quorum"`
-	Nodes      []nodeInfo `json:"nodes"`
+	ClusterID  string        `json:"cluster_id"`
+	LeaderID   string        `json:"leader_id"`
+	Leader     string        `json:"leader"`
+	Term       uint64        `json:"term"`
+	QuorumSize uint32        `json:"quorum_size"`
+	HasQuorum  bool          `json:"has_quorum"`
+	Nodes      []nodeInfo    `json:"nodes"`
+	Findings   []findingInfo `json:"findings,omitempty"`
+}
+
+type findingInfo struct {
+	Code     string            `json:"code"`
+	Severity string            `json:"severity"`
+	Text     string            `json:"text"`
+	Cure     string            `json:"cure,omitempty"`
+	Manual   string            `json:"manual"`
+	Values   map[string]string `json:"values,omitempty"`
 }
 
 type nodeInfo struct {
@@ -94,6 +105,11 @@ func infoOf(st *api.StatusResponse) clusterInfo {
 			state = "leader"
 		}
 		out.Nodes = append(out.Nodes, nodeInfo{ID: n.ServerId, Name: n.Name, Address: n.Address, State: state, Alive: n.Alive})
+	}
+	for _, f := range st.Findings {
+		out.Findings = append(out.Findings, findingInfo{
+			Code: f.Code, Severity: strings.TrimPrefix(f.Severity.String(), "SEVERITY_"), Text: f.Text, Cure: f.Cure, Manual: f.Manual, Values: f.Values,
+		})
 	}
 	return out
 }
