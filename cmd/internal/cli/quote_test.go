@@ -39,9 +39,11 @@ func TestOutputsQuoteNames(t *testing.T) {
 	holder := raftlock.Holder{Owner: name, WaitsFor: name, WaitsForOwner: name}
 	lock := raftlock.LockInfo{Name: name, Held: true, Owner: name, Waiters: 1, Metadata: map[string]string{name: name},
 		HeldBy: []raftlock.Holder{holder}, Queue: []raftlock.Waiter{{Owner: name}}}
-	var get, ls, users, matching strings.Builder
+	other := lock // its holder waits for the first
+	other.Name = "other"
+	var get, getOther, ls, users, matching strings.Builder
 	for _, err := range []error{
-		printLock(&get, lock), printLocks(&ls, []raftlock.LockInfo{lock}), printUsers(&users, []userHolds{{First: name}}),
+		printLock(&get, lock), printLock(&getOther, other), printLocks(&ls, []raftlock.LockInfo{lock}), printUsers(&users, []userHolds{{First: name}}),
 		printMatching(&matching, []*raftlockv1.MatchingHold{{Lock: name, Owner: name}}, 1),
 	} {
 		if err != nil {
@@ -49,7 +51,7 @@ func TestOutputsQuoteNames(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]int{
-		get.String(): 7, ls.String(): 2, users.String(): 1, matching.String(): 2, heldByText(lock): 2, queueText(lock): 1,
+		get.String(): 5, getOther.String(): 6, ls.String(): 2, users.String(): 1, matching.String(): 2, heldByText(other): 2, queueText(lock): 1,
 		changeText(raftlock.Change{What: raftlock.Taken, Lock: name, Owner: name}): 2,
 		holdText(&raftlockv1.LocalHold{Lock: name, Owner: name}):                   2,
 	} {
