@@ -6,6 +6,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -69,15 +70,22 @@ func TestDrain(t *testing.T) {
 	}
 }
 
-// The same is not printed again only because an age has grown.
+// An age that grows is not printed every second. The last answer has the reason why the wait has failed.
 func TestDrainPrintsChanges(t *testing.T) {
 	var errs strings.Builder
 	cmd, d := &cobra.Command{}, &drain{}
 	cmd.SetErr(&errs)
-	for _, line := range []string{"n4 has been gone for 59s", "n4 has been gone for 1m0s", "n4 is back"} {
-		d.progress(cmd, &raftlockv1.DrainResponse{Outlook: []string{line}})
+	for _, c := range []struct {
+		second  time.Duration
+		outlook []string
+	}{
+		{0, []string{"gone for 59s"}}, {1, []string{"gone for 1m0s"}}, {30, []string{"gone for 1m29s"}},
+		{31, []string{"n4 is back", "n4 lags"}}, {90, []string{"n4 is back", "n4 lags"}},
+		{91, []string{"n4 lags by 7"}}, {92, []string{"n4 lags by 5"}}, {93, []string{"n4 lags by 3"}},
+	} {
+		d.progress(cmd, &raftlockv1.DrainResponse{Outlook: c.outlook}, c.second*time.Second, c.second == 93)
 	}
-	if want := "  n4 has been gone for 59s\n  n4 is back\n"; errs.String() != want {
+	if want := "  gone for 59s\n  gone for 1m29s\n  n4 is back\n  n4 lags\n  n4 lags by 7\n  n4 lags by 3\n"; errs.String() != want {
 		t.Errorf("%q, want %q", errs.String(), want)
 	}
 }
