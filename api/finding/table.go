@@ -72,23 +72,23 @@ var (
 		Cure: "put the right one back, or ask the cluster's operator to add its hash",
 	})
 	VotersUnreachable = row(Row{
-		Code: "voters_unreachable", Severity: Problem, Symptom: true, Manual: "docs/repair.md#a-host-is-cut-off",
+		Code: "voters_unreachable", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/repair.md#a-host-is-cut-off",
 		Text: "{what foreign_target and no_answer say}",
 	})
 	LeaderUnreachable = row(Row{
-		Code: "leader_unreachable", Severity: Problem, Symptom: true, Manual: "docs/repair.md#a-host-is-cut-off",
+		Code: "leader_unreachable", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/repair.md#a-host-is-cut-off",
 		Text: "cannot connect to the leader {agent} at {address}",
 	})
 	NoLog = row(Row{
-		Code: "no_log", Severity: Problem, Symptom: true, Manual: "docs/repair.md#if-the-cluster-never-had-a-leader",
+		Code: "no_log", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/repair.md#if-the-cluster-never-had-a-leader",
 		Text: "no voter that answers has a log", Cure: "see {manual}",
 	})
 	ElectionStuck = row(Row{
-		Code: "election_stuck", Severity: Problem, Symptom: true, Manual: "docs/repair.md#if-a-majority-answers-but-elects-no-leader",
+		Code: "election_stuck", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/repair.md#if-a-majority-answers-but-elects-no-leader",
 		Text: "{answering} of {voters} voters answer, but elect no leader", Cure: "see {manual}",
 	})
 	LeaderDiskHangs = row(Row{
-		Code: "too_few_disks", Severity: Problem, Symptom: true, Manual: "docs/operate.md#the-disk-hangs",
+		Code: "too_few_disks", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/operate.md#the-disk-hangs",
 		Text: "the disk of the leader {agent} hangs",
 	})
 	TooFewDisks  = LeaderDiskHangs.or("too few voters can write, because the disk hangs on {agents}", "")
@@ -183,7 +183,7 @@ var (
 // What an agent finds out about the members' hosts.
 var (
 	DiskHangs = row(Row{
-		Code: "disk_hangs", Severity: Outlook, Manual: "docs/operate.md#the-disk-hangs",
+		Code: "disk_hangs", Severity: Outlook, Hides: []string{"voters_down"}, Manual: "docs/operate.md#the-disk-hangs",
 		Text: "the disk of {agent} hangs",
 	})
 	DiskRefuses = row(Row{
@@ -225,6 +225,11 @@ var (
 		Code: "renew_certificate", Severity: Advice, Manual: "docs/security.md#certificates-of-your-own",
 		Text: "voters are missing, and this agent's certificate has expired",
 		Cure: "renew the expired certificate, and check those of the other hosts: see {manual}",
+	})
+	CorrectKeys = row(Row{
+		Code: "correct_keys", Severity: Advice, Manual: "docs/operate.md#keys-and-certificates",
+		Text: "this agent reaches no quorum, and another fails authentication",
+		Cure: "if outlook names an agent of this cluster, correct the keys or certificates: see {manual}",
 	})
 	StartVoters = row(Row{
 		Code: "voters_down", Severity: Advice, Manual: "docs/repair.md#a-voter-is-missing",

@@ -1,15 +1,7 @@
-// Package detourtext words why a voter or standby on a detour is not ready, and recognizes those words.
-//
-// Clients compute readiness themselves, so the reason travels in the status's field "starting". Whoever
-// shows that field to a person asks [Is], because such an agent is not starting.
+// Package detourtext words why a voter or standby on a detour is not ready.
 package detourtext
 
-import "strings"
-
-const prefix = "no direct path to the leader "
-
-// Reason names the broken path.
-func Reason(leader, address string) string { return prefix + leader + " at " + address }
-
-// Is reports whether text comes from Reason.
-func Is(text string) bool { return strings.HasPrefix(text, prefix) }
+// Reason names the broken path. The CLI of 0.15.0 searches for its first words.
+func Reason(leader, address string) string {
+	return "no direct path to the leader " + leader + " at " + address
+}

@@ -28,6 +28,9 @@ func TestAdviceYieldsToAKnownCause(t *testing.T) {
 		"a certificate expired":  {"n2", raftlock.Status{CertificateExpires: time.Now().Add(-time.Hour)}, []string{"renew the expired"}},
 		"a certificate is valid": {"n2", raftlock.Status{CertificateExpires: time.Now().Add(time.Hour)}, minority},
 		"the leader misses one":  {"n2", raftlock.Status{Findings: found(finding.AddressLost, "")}, minority},
+		"another key":            {"n2 n3 n4", raftlock.Status{Findings: found(finding.ForeignTarget, "")}, slices.Concat([]string{"if outlook names"}, majority, []string{"the missing"})},
+		"its disk hangs":         {"n2", raftlock.Status{Findings: found(finding.DiskHangs, "n2")}, nil},
+		"one of two disks hangs": {"n2 n3", raftlock.Status{Findings: found(finding.DiskHangs, "n2")}, minority},
 		"this agent is missing":  {"n1", raftlock.Status{}, nil},
 	} {
 		s, missing := c.status, strings.Fields(c.missing)

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/api/health"
-	"github.com/raftlock/raftlock/internal/errortext"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -51,16 +51,17 @@ func certificateExpired(s raftlock.Status) bool {
 	return !s.CertificateExpires.IsZero() && time.Now().After(s.CertificateExpires)
 }
 
-// failsAuthentication reports whether the outlook names an agent that does not share a key or a CA with this one.
+// failsAuthentication reports whether the status names an agent that does not share a key or a CA with this one.
 func failsAuthentication(s raftlock.Status) bool {
-	return slices.ContainsFunc(s.Outlook, func(line string) bool { return strings.HasPrefix(line, errortext.ForeignTarget) })
+	return slices.ContainsFunc(s.Findings, func(f raftlock.Finding) bool { return f.Code == finding.ForeignTarget.Code })
 }
 
 // onKnownAgents says who has a key that nobody is known to lack. Agents without a common key do not gossip, so
 // they cannot tell each other which keys they have.
 func onKnownAgents(s raftlock.Status) string {
+	mayDiffer := failsAuthentication(s) || len(s.Findings) == 0 && len(s.Outlook) > 0 // 0.15.0 sends only sentences
 	switch {
-	case s.HasQuorum && (!failsAuthentication(s) || !s.Conditions.Has(health.VoterMissing)):
+	case s.HasQuorum && (!mayDiffer || !s.Conditions.Has(health.VoterMissing)):
 		return "on all agents" // scripts wait for these words during a rotation
 	case slices.ContainsFunc(s.Nodes, func(n raftlock.Node) bool { return n.Alive && n.Name != s.Agent }):
 		return "on the agents that answer"

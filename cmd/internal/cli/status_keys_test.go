@@ -3,13 +3,13 @@ package cli
 import (
 	"testing"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/api/health"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
 func TestAKeyIsNotSaidToBeOnAgentsThatMayRefuseIt(t *testing.T) {
-	// Released agents send these words. Do not change them here to make the test pass.
-	refused := []string{"no connection to 10.0.0.3:7946: the peer does not accept key 0a9b8c7d"}
+	refused, words := found(finding.ForeignTarget, ""), []string{"no connection to 10.0.0.3:7946: the peer does not accept key 0a9b8c7d"}
 	degraded := health.Verdict{health.VoterMissing}
 	two := []raftlock.Node{{Name: "n1", Alive: true}, {Name: "n2", Alive: true}}
 	for _, c := range []struct {
@@ -17,9 +17,10 @@ func TestAKeyIsNotSaidToBeOnAgentsThatMayRefuseIt(t *testing.T) {
 		status raftlock.Status
 		want   string
 	}{
-		{"healthy, with a foreign join target", raftlock.Status{HasQuorum: true, Nodes: two, Outlook: refused}, "on all agents"},
-		{"a dead voter", raftlock.Status{HasQuorum: true, Nodes: two, Conditions: degraded}, "on all agents"},
-		{"a voter with another key", raftlock.Status{HasQuorum: true, Nodes: two, Conditions: degraded, Outlook: refused}, "on the agents that answer"},
+		{"healthy, with a foreign join target", raftlock.Status{HasQuorum: true, Nodes: two, Outlook: words, Findings: refused}, "on all agents"},
+		{"a dead voter", raftlock.Status{HasQuorum: true, Nodes: two, Conditions: degraded, Outlook: []string{"n3 is gone"}, Findings: found(finding.SilentMember, "n3")}, "on all agents"},
+		{"0.15.0 does not say why a voter is missing", raftlock.Status{HasQuorum: true, Nodes: two, Conditions: degraded, Outlook: words}, "on the agents that answer"},
+		{"a voter with another key", raftlock.Status{HasQuorum: true, Nodes: two, Conditions: degraded, Outlook: words, Findings: refused}, "on the agents that answer"},
 		{"two with the wrong key", raftlock.Status{Nodes: two}, "on the agents that answer"},
 		{"alone", raftlock.Status{Nodes: two[:1]}, "on this agent"},
 	} {
