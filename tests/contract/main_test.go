@@ -79,7 +79,8 @@ func checkWaits(t *testing.T, p program, outcomes table, groups ...calls) {
 	tests := map[string]func(*testing.T){}
 	for _, c := range groups {
 		for name, story := range waitScenarios {
-			if c.takePart(name) {
+			// In the previous release, a new client waits for the end of a drain.
+			if c.takePart(name) && (name != "drain" || !p.isOfARelease()) {
 				tests[path.Join(c.group, name)] = func(t *testing.T) {
 					story(&waitTrial{trial: &trial{T: t, program: p}, scenario: name, calls: c, table: outcomes})
 				}

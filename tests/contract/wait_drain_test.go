@@ -17,9 +17,6 @@ func init() {
 
 // drain makes the calls on a drained host: first with new clients, and then with used ones.
 func (t *waitTrial) drain() {
-	if t.isOfARelease() {
-		t.Skip("in the previous release, a new client waits for the end of a drain")
-	}
 	agent := devagent.StartCluster(t, devagent.Config{Bin: bin, Voters: 1, Dev: true}).Hosts[0]
 	t.connect(agent.Socket, agent.Socket, never)
 	t.send("return")
@@ -49,12 +46,12 @@ func (t *waitTrial) drain() {
 	}
 }
 
-func (t *waitTrial) isOfARelease() bool { return t.program.release.Version != "" }
+func (p program) isOfARelease() bool { return p.release.Version != "" }
 
 // expectChecks compares the checks that the latest error of each call has passed.
 func (t *waitTrial) expectChecks(names []string, want string) {
 	t.Helper()
-	if t.isOfARelease() {
+	if t.program.isOfARelease() {
 		return // it has no such checks
 	}
 	for _, name := range names {
