@@ -165,8 +165,7 @@ def test_a_user_who_may_not_open_the_socket_is_told_at_once(tmp_path):
     for line in lines:
         assert line.startswith(f"denied: connect to the agent at {path}: Permission denied; this process")
         assert "lacks the socket's group" in line
-        assert "--group raftlock" in line
-        assert "initgroups" not in line  # with it, gunicorn's workers keep root's group
+        assert "may not enter its directory" in line
 
 
 @pytest.mark.parametrize("wait", [1e-9, 0.0002, 0.001])
