@@ -52,7 +52,7 @@ type broken struct {
 
 // breaks returns the offers of old that are missing now and may not be.
 func breaks(old, now []offer, s steps) (all []broken) {
-	for _, o := range missing(old, now) {
+	for _, o := range missing(byBase(old), byBase(now)) {
 		siblings := slices.DeleteFunc(slices.Clone(now), func(n offer) bool { return n.thing != o.thing })
 		switch {
 		case strings.HasPrefix(o.thing, "protobuf raftlock.command."):
@@ -68,6 +68,31 @@ func breaks(old, now []offer, s steps) (all []broken) {
 		}
 	}
 	return all
+}
+
+// byBase makes one offer of each base of a Python class, so that it may gain a base but not lose one.
+func byBase(offers []offer) (all []offer) {
+	for _, o := range offers {
+		bases, isClass := strings.CutPrefix(o.part, "is ")
+		if !isClass || !strings.HasPrefix(o.thing, "Python ") {
+			all = append(all, o)
+			continue
+		}
+		for base := range strings.SplitSeq(bases, ", ") {
+			all = append(all, offer{o.thing, "is " + base})
+		}
+	}
+	return all
+}
+
+func TestAPythonClassMayGainABaseButNotLoseOne(t *testing.T) {
+	fewer, more := []offer{{"Python E", "is A, C"}}, []offer{{"Python E", "is A, B, C"}}
+	if got := breaks(fewer, more, nil); len(got) != 0 {
+		t.Errorf("a new base gives %v", got)
+	}
+	if got := breaks(more, fewer, nil); len(got) != 1 || got[0].part != "is B" {
+		t.Errorf("a lost base gives %v", got)
+	}
 }
 
 // missing returns the offers that are in old but not in now.
