@@ -2,11 +2,10 @@ package agent
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/raftlock/raftlock/agent/local/route"
-	"github.com/raftlock/raftlock/internal/detourtext"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/telemetry"
 )
 
@@ -17,8 +16,8 @@ func (a *Agent) RelaysTo(address string) bool {
 	return offer != nil && offer.LeaderAddress == address
 }
 
-// detourOutlook returns the status line about this agent's detour, or nil if its link is direct.
-func (a *Agent) detourOutlook() []string {
+// detourOutlook returns the finding about this agent's detour, or nil if its link is direct.
+func (a *Agent) detourOutlook() *finding.Finding {
 	leader := a.router.Leader()
 	if leader.Relay == "" {
 		return nil
@@ -29,11 +28,11 @@ func (a *Agent) detourOutlook() []string {
 			relay = m.Name
 		}
 	}
-	line := fmt.Sprintf("this agent reaches the leader %s by a detour through %s", cmp.Or(a.nameOf(leader.ServerID), leader.ServerID), relay)
+	name := cmp.Or(a.nameOf(leader.ServerID), leader.ServerID)
 	if a.router.DirectPathFails() {
-		return []string{line + ", because it gets no answer at " + leader.Address + checkPeerPort}
+		return finding.OnDetour.New(name, relay, leader.Address)
 	}
-	return []string{line + ", until the direct path has worked for some seconds"}
+	return finding.DetourEnds.New(name, relay)
 }
 
 // awaitsDirectLink returns a message while this agent is on a detour, and "" otherwise. A ready agent must be
@@ -55,14 +54,14 @@ func (a *Agent) detour() route.Leader {
 	return a.router.LastAnswered()
 }
 
-// brokenPathOfMember says why this agent is not ready while it is a voter or standby on a detour, and is ""
+// brokenPathOfMember says why this agent is not ready while it is a voter or standby on a detour, and is nil
 // otherwise. A standby is included, because it cannot take a missing vote, and may not hear that it has been promoted.
-func (a *Agent) brokenPathOfMember() string {
+func (a *Agent) brokenPathOfMember() *finding.Finding {
 	leader := a.detour()
 	if leader.Relay == "" || a.role() == telemetry.Forwarder {
-		return ""
+		return nil
 	}
-	return detourtext.Reason(cmp.Or(a.nameOf(leader.ServerID), leader.ServerID), leader.Address)
+	return finding.Detour.New(cmp.Or(a.nameOf(leader.ServerID), leader.ServerID), leader.Address)
 }
 
 // replicas returns where to look for a replica. On a detour the relay comes first, because the others may

@@ -21,12 +21,7 @@ func (a *Agent) Problems() finding.List {
 	list := slices.DeleteFunc(slices.Clone(host), func(f *finding.Finding) bool {
 		return f.Severity != finding.Problem || finding.Certificate.Is(f) && a.leaderReached() != "" // then RestartFails says it
 	})
-	list.Add(finding.Duplicate.Each(a.duplicates.Problem())...)
-	list.Add(finding.Rival.Each(a.recovery.RivalProblem())...)
-	wait, decide := a.recovery.Doing()
-	list.Add(finding.RecoveryWait.Each(wait)...)
-	list.Add(finding.Recovery.Each(decide)...)
-	list.Add(finding.RaftServer.Each(a.member.Problem())...)
+	list.Add(a.duplicates.Problem(), a.recovery.RivalProblem(), a.recovery.Doing(), a.member.Problem())
 	if a.ClusterID() == "" {
 		list.Add(finding.NoCluster.Each(a.whyNoCluster(boot, host))...)
 	} else if a.isolated() {
@@ -59,7 +54,7 @@ func (a *Agent) whyNoCluster(boot membership.Status, host finding.List) string {
 // answered heartbeat as proof of a quorum.
 func (a *Agent) OwnStatus() *api.StatusResponse {
 	s := a.statusWithoutDetour()
-	health.Report(s, finding.Detour.Each(a.brokenPathOfMember())...)
+	health.Report(s, a.brokenPathOfMember())
 	return s
 }
 

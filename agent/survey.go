@@ -39,7 +39,7 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 		causes, obstacle = a.surveyWithoutLeader(ctx, members, leader != "")
 	} else {
 		if !finding.AddressLost.In(host) {
-			causes = finding.OldOutlook.Each(a.detourOutlook()...)
+			causes.Add(a.detourOutlook())
 		}
 		causes, obstacle = append(causes, a.blockedPorts(members, host)...), a.diskObstacle(members, a.router.Leader().ServerID)
 	}
@@ -63,13 +63,10 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 		}
 		causes.Add(ailments(m, members.StateBytes)...)
 	}
-	members.TenantProblems = a.tenantProblems(members)
-	for _, p := range members.TenantProblems {
-		causes.Add(finding.OldOutlook.New(p.Text))
-	}
+	causes.Add(a.tenantProblems(members)...)
 	causes.Add(gossip, finding.CAExpires.From(host))
 	causes.Add(members.Found()...)
-	causes.Add(finding.OldWarning.Each(a.cfg.Bootstrap.ExpectWarning(int(members.Voters)))...)
+	causes.Add(a.cfg.Bootstrap.ExpectWarning(int(members.Voters)))
 	members.Findings, members.Outlook, members.Warnings = nil, nil, nil
 	members.Add(causes...)
 	return members, obstacle

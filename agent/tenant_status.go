@@ -71,8 +71,8 @@ func (a *Agent) tenantPortReport() *linkpb.TenantPort {
 		return nil
 	}
 	port := p.Registry.Report(p.Certificate)
-	if trouble := p.AuditLog.Trouble(); trouble != "" {
-		port.Problems = append(port.Problems, tenants.ProblemAudit.Warning("%s", trouble))
+	if trouble := p.AuditLog.Trouble(); trouble != nil {
+		port.Problems = append(port.Problems, tenants.NewProblem(trouble))
 	}
 	if problem := a.logins.Problem(); problem != nil {
 		port.Problems = append(port.Problems, problem)

@@ -51,7 +51,7 @@ const (
 	ProblemOther    = "other"
 )
 
-// tenantProblems are the other values of the label problem: those of tenants.ProblemKind.
+// tenantProblems are the other values of the label problem: the codes of the findings about tenants.
 var tenantProblems = []string{
 	"tenants_file",
 	"tenants_certificate",

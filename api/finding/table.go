@@ -11,24 +11,48 @@ var (
 	DataReplaced = DataDeleted.or("the data directory {directory} was replaced, as by a disk that was mounted late",
 		"stop this agent, which does not use that data")
 	Duplicate = row(Row{
-		Code: "duplicate", Severity: Problem, Hides: []string{"raft_server"}, Manual: "docs/operate.md",
-		Text: "{sentence}",
+		Code: "duplicate", Severity: Problem, Hides: []string{"raft_server"}, Manual: "docs/operate.md#two-agents-run-on-copies-of-one-data-directory",
+		Text: "another agent runs on a copy of this data directory, at {address}",
+		Cure: "first find out which host is the clone; stop only its agent, and start that with an empty --data-dir and the original in --join",
 	})
+	DuplicateThere = Duplicate.or(Duplicate.Text+": this agent is the working member, so keep its data",
+		"stop the other one, and start that with an empty --data-dir and this one in --join")
+	DuplicateHere = Duplicate.or(Duplicate.Text+": the other agent is the working member, so keep its data",
+		"stop this one, and start it with an empty --data-dir and the other one in --join")
+	DuplicateOutdated = Duplicate.or("this agent has an outdated copy of the only voter, which ran at {address} and does not answer now",
+		"start that voter again, and do not restart this agent. Only if the voter and its disk are gone for good, "+
+			"recover on a standby and empty this data directory, or else stop all applications and restart this agent, "+
+			"which then takes over without the latest locks: see docs/operate.md#an-outdated-copy-of-the-only-voter")
 	Rival = row(Row{
 		Code: "rival", Severity: Problem, Hides: []string{"two_clusters"}, Manual: "docs/recover.md#if-the-old-cluster-returns",
-		Text: "{sentence}",
+		Text: "more than one cluster grants locks: this host is in the old cluster {own}, and the recovered cluster {other} has a leader too",
+		Cure: "see {manual}",
 	})
+	RivalOld = Rival.or("more than one cluster grants locks: this host is in the recovered cluster {own}, and the old cluster {other} has a leader too",
+		"if that does not stop within seconds, its status says why: see {manual}")
+	RivalOther = Rival.or("more than one cluster grants locks: this host is in the recovered cluster {own}, and cluster {other}, from another recovery, has a leader too",
+		"choose one of them, and stop all agents of the other: see {manual}")
+	RivalDisowned = Rival.or("more than one cluster grants locks: this host is in the cluster {own}, which an administrator has kept, "+
+		"and the disowned cluster {other} has a leader again", "stop all agents of the disowned cluster: see {manual}")
 	RecoveryWait = row(Row{
-		Code: "recovery_wait", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/recover.md#1-run-the-recovery",
-		Text: "{sentence}",
+		Code: "recovery_wait", Severity: Problem, Symptom: true, Manual: "docs/recover.md#1-run-the-recovery",
+		Text: "waits until the last lease of the cluster that was given up has ended",
 	})
-	Recovery = row(Row{
+	RecoveryUnderWay = RecoveryWait.or("a recovery is under way: it waits until the last lease of the lost cluster has ended", "")
+	Recovery         = row(Row{
 		Code: "recovery", Severity: Problem, Hides: []string{"two_clusters"}, Manual: "docs/recover.md#if-the-old-cluster-returns",
-		Text: "{sentence}",
+		Text: "a recovery has replaced this cluster: this host is in the old cluster {own}, from which cluster {other} was recovered",
+		Cure: "to keep the recovered cluster, run raftlock admin follow on each host of the old one; " +
+			"to keep the old cluster, stop the recovered one, and run raftlock admin disown on one host of the old one; see {manual}",
 	})
+	RecoveryOther = Recovery.or("a recovery has replaced this cluster: this host is in the cluster {own}, which has stopped because cluster {other} "+
+		"has disowned it, or comes from another recovery", "to keep that cluster, move this one's hosts to it; "+
+		"to keep this cluster, stop that one, and run raftlock admin disown on one host of this one; see {manual}")
+	RecoveryCutOff = Recovery.or("other hosts wait for a new cluster that this one was about to begin",
+		"run the command again that was cut off here, raftlock admin recover or raftlock snapshot restore")
 	RaftServer = row(Row{
 		Code: "raft_server", Severity: Problem, Manual: "docs/operate.md",
-		Text: "{sentence}",
+		Text: "its Raft server cannot start: {error}",
 	})
 	AddressLost = row(Row{
 		Code: "address_lost", Severity: Problem, Manual: "docs/operate.md#addresses",
@@ -106,7 +130,7 @@ var (
 	})
 	Detour = row(Row{
 		Code: "detour", Severity: Starting, Manual: "docs/repair.md#a-host-is-cut-off",
-		Text: "{sentence}",
+		Text: "no direct path to the leader {leader} at {address}", // clients of 0.15.0 search the words before {leader}
 	})
 )
 
@@ -125,7 +149,12 @@ var (
 		Code: "foreign_target", Severity: Outlook, Manual: "docs/operate.md#keys-and-certificates",
 		Text: "no connection to {target and error}",
 	})
-	NoAnswer = row(Row{
+	OnDetour = row(Row{
+		Code: "on_detour", Severity: Outlook, Manual: "docs/repair.md#a-host-is-cut-off",
+		Text: "this agent reaches the leader {leader} by a detour through {relay}, because it gets no answer at {address}", Cure: checkPeerPort,
+	})
+	DetourEnds = OnDetour.or("this agent reaches the leader {leader} by a detour through {relay}, until the direct path has worked for some seconds", "")
+	NoAnswer   = row(Row{
 		Code: "no_answer", Severity: Outlook, Manual: "docs/operate.md#firewalls",
 		Text: "this agent gets no answer from {agents}", Cure: checkPeerPort,
 	})
@@ -214,10 +243,200 @@ var (
 )
 
 // What the leader finds, and what it plans.
+var (
+	VoterReplaced = row(Row{
+		Code: "voter_replaced", Severity: Outlook, Manual: "docs/hosts.md#replace-or-remove-a-host",
+		Text: "{agent} {state}; {successor} takes its place{when}",
+	})
+	VoterStays = row(Row{
+		Code: "voter_not_replaced", Severity: Outlook, Manual: "docs/hosts.md#replace-or-remove-a-host",
+		Text: "{agent} {state}, and no other agent could take its place",
+	})
+	NoSuccessor = VoterStays.or("{agent} {state}, and no other agent can take its place", "start another one")
+	ReplaceOff  = VoterStays.or("{agent} {state}, and is not replaced: --replace-after is off", "")
+	LosesVote   = row(Row{
+		Code: "loses_vote", Severity: Outlook, Manual: "docs/hosts.md#set-the-number-of-voters",
+		Text: "{agent} loses its vote: {target}",
+	})
+	BecomesVoter = row(Row{
+		Code: "becomes_voter", Severity: Outlook, Manual: "docs/hosts.md#add-a-host",
+		Text: "{agent} becomes a voter{when}",
+	})
+	TooFewAgents = row(Row{
+		Code: "too_few_agents", Severity: Outlook, Manual: "docs/hosts.md#set-the-number-of-voters",
+		Text: "there are agents for {agents} of {voters} voters",
+		Cure: "start more without --role forwarder, or lower the number with raftlock admin voters",
+	})
+	TwoHosts     = TooFewAgents.or("two hosts tolerate no failure", "a small third one would help, but not one with --role forwarder")
+	ChangeFailed = row(Row{
+		Code: "change_failed", Severity: Outlook, Manual: "docs/hosts.md",
+		Text: "the last change failed: {error}",
+	})
+	CriticalZone = row(Row{
+		Code: "critical_zone", Severity: Outlook, Manual: "docs/hosts.md#zones",
+		Text: "the cluster stops if zone {zone} fails", Cure: "an agent in a new zone would help",
+	})
+	CrowdedMachine = row(Row{
+		Code: "crowded_machine", Severity: Warning, Manual: "docs/placement.md#spread-the-voters-over-machines",
+		Text: "the cluster stops if machine {machine} fails, because it has {count} of the {voters} voters",
+		Cure: "spread the voters over three or more machines: see {manual}, or docs/kubernetes.md#choose-a-layout (nodes.noMajority)",
+	})
+	CrowdedDegraded = CrowdedMachine.or(CrowdedMachine.Text, "move no voter until the cluster has {target} healthy voters")
+	CriticalMachine = row(Row{
+		Code: "critical_machine", Severity: Warning, Manual: "docs/status.md#a-machine-that-must-not-fail",
+		Text: "the cluster stops if machine {machines} fails, until all voters count again",
+	})
+	OneVoter = row(Row{
+		Code: "one_voter", Severity: Warning, Manual: "docs/hosts.md#set-the-number-of-voters",
+		Text: "the cluster stops if {agent} fails: it is to have 1 voter, and a standby cannot take over without a majority",
+		Cure: "run raftlock admin voters 3",
+	})
+	OneVoterOfTwo = OneVoter.or(OneVoter.Text, "add a third host, and run raftlock admin voters 3")
+	SlowFailover  = row(Row{
+		Code: "slow_failover", Severity: Warning, Manual: "docs/ttl.md",
+		Text: "{agents}: with --heartbeat-interval {interval}, a failover can take {failover}, which puts locks with the default TTL of {ttl} at risk",
+		Cure: "lower it to {limit} or less, or use TTLs of at least {safe TTL}",
+	})
+	SlowElection = SlowFailover.or(
+		"{agents}: with --election-timeout {timeout}, a failover with a second election can take longer than that, which puts locks with the default TTL of {ttl} at risk",
+		"lower it to {limit} or less")
+	LowExpect = row(Row{
+		Code: "low_expect", Severity: Warning, Manual: "docs/hosts.md#set-the-number-of-voters",
+		Text: "this agent has expect: {expect}, but the cluster is to have {voters} voters, so hosts that lose their disks could start a second cluster",
+		Cure: "on every host, set expect: {wanted} and name {wanted} voters in initial (with Helm: voters={wanted}); see {manual}",
+	})
+	LowExpectJoinOnly = LowExpect.or("this agent has expect: {expect}, but the cluster is to have {voters} voters, "+
+		"so recover --empty or a new founding would make a cluster with too few", LowExpect.Cure)
+	VersionDue = row(Row{
+		Code: "version_pending", Severity: Outlook, Manual: "docs/upgrade.md#finish-an-upgrade",
+		Text: "all members know cluster version {version}; the cluster gets it within {hours} hours, or with raftlock admin finish-upgrade",
+	})
+	VersionUnwritten = VersionDue.or("the cluster gets cluster version {version} as soon as these members have written that to their disks: {agents}", "")
+	PreferredWaits   = row(Row{
+		Code: "preferred_leader", Severity: Outlook, Manual: "docs/placement.md#keep-the-leader-in-one-region",
+		Text: "a voter with --prefer-leader takes over when it has been healthy and reachable for a minute",
+	})
+	PreferredWaitsLonger = PreferredWaits.or("a voter with --prefer-leader takes over when it has been healthy and reachable for {minutes} minutes, "+
+		"because it did not lead for long the last time", "")
+	PreferredFailed = PreferredWaits.or("a voter with --prefer-leader does not lead, because a hand-over has failed", "run raftlock admin transfer-leader {name}")
+	PreferredUnfit  = PreferredWaits.or(PreferredFailed.Text+", and {agent} does not count: {reason}", "")
+	KeptLocks       = row(Row{
+		Code: "kept_locks", Severity: Outlook, Manual: "docs/repair.md#a-disk-is-nearly-full",
+		Text: "kept locks take {size} of the room for {room}; {user} has the largest share, with {count} locks",
+	})
+)
+
+// What raftlock admin drain says about the agent that it drains. These are in no status.
+var (
+	DrainWaits = row(Row{
+		Code: "drain_waits", Severity: Outlook, Manual: "docs/hosts.md#stop-a-host",
+		Text: "without this agent, {left} of {voters} voters are left, which is not a majority: no lock could be granted or renewed",
+	})
+	DrainNotCounted  = DrainWaits.or("{agent} does not count: {reason}", "")
+	DrainSecond      = DrainWaits.or("{agent} is being drained too, and started first", "wait until it is back")
+	DrainShrinks     = DrainWaits.or("to shrink the cluster for good, lower its number of voters with raftlock admin voters", "")
+	DrainJustStarted = DrainWaits.or("this agent has just started, and holders may still reconnect", "")
+	DrainNoLeader    = DrainWaits.or("no leader is reachable, so it is not known whether this agent can be stopped safely", "")
+	DrainNoAnswer    = DrainWaits.or("the leader does not answer", "")
+	DrainKeepsVote   = row(Row{
+		Code: "drain_effect", Severity: Outlook, Manual: "docs/hosts.md#stop-a-host",
+		Text: "no other agent can take over its vote; while it is stopped, {left} of {voters} voters are left, and {spare} more may fail",
+	})
+	DrainOnlyAgent = DrainKeepsVote.or("this is the only agent: while it is stopped, there are no locks", "")
+	DrainWaiters   = DrainKeepsVote.or("these waiters can still get their lock, so stop them before you stop the host:", "")
+	DrainCancelled = DrainKeepsVote.or("the drain was cancelled", "")
+)
 
 // Tenants.
+var (
+	TenantsFile = row(Row{
+		Code: "tenants_file", Severity: Fault, Manual: tenantsRepair,
+		Text: "the previous tenants file still applies, because of {error}",
+	})
+	TenantsDisputed    = TenantsFile.or("as the leader it would refuse new sidecars, and it could not start again, because of {error}", "")
+	TenantsCertificate = row(Row{
+		Code: "tenants_certificate", Severity: Fault, Manual: tenantsRepair,
+		Text: "the previous certificate still applies, and the agent could not start again, because of {error}",
+	})
+	TenantsKeys = row(Row{
+		Code: "tenants_keys", Severity: Fault, Manual: tenantsRepair,
+		Text: "cannot update the keys of ServiceAccount tokens: {error}",
+	})
+	TenantsDiffer = row(Row{
+		Code: "tenants_differ", Severity: Fault, Manual: tenantsRepair,
+		Text: "the tenants file of {agent} differs from the leader's", Cure: "copy the same file to all hosts",
+	})
+	TenantsLoadedDiffer = TenantsDiffer.or("the tenants file that {agent} has loaded differs from the leader's", "")
+	TenantsPinsDiffer   = TenantsDiffer.or("the --tenants-cert of {agent} differs from the leader's: sidecars need its pin too, {pin}", "")
+	TenantsNoPort       = row(Row{ // no fault: it lasts through the rolling restart that opens the ports
+		Code: "tenants_no_port", Severity: Outlook, Manual: tenantsRepair,
+		Text: "no --tenants-file on {agents}: tenants get no locks while such an agent leads",
+	})
+	TenantsQuotas = row(Row{
+		Code: "tenants_quotas", Severity: Outlook, Manual: tenantsRepair,
+		Text: "the tenants' memory quotas add up to {quotas}, but the agent has only {memory}",
+	})
+	TenantsQuotasRoom = TenantsQuotas.or("the tenants' memory quotas add up to {quotas}, but the voters' disks have room for only {room}, so some tenants could stop all",
+		"lower the quotas, or enlarge the disks")
+	TenantsPrefix = row(Row{
+		Code: "tenants_prefix", Severity: Outlook, Manual: "docs/tenants-manage.md#change-the-first-prefix",
+		Text: "the sidecars of the tenant {tenant} use the prefix {prefix}, but its first is now {first}, so a name could come to mean two locks",
+		Cure: "list {prefix} first again",
+	})
+	TenantsSidecarPrefix = TenantsPrefix.or("the sidecar {sidecar} uses the prefix {prefix}, but new ones get {first}, so a name can have two holders",
+		"undo the edit, or restart it with its programs")
+	TenantsLeftovers = row(Row{
+		Code: "tenants_leftovers", Severity: Outlook, Manual: "docs/tenants-manage.md#edits-that-affect-locks",
+		Text: "the tenant {tenant} holds locks outside its prefixes ({count}, such as {lock})",
+		Cure: "undo the edit, or release them; raftlock admin force-release --tenant {tenant} --dry-run lists all its holds",
+	})
+	TenantsRemoved = TenantsLeftovers.or("the tenant {tenant} is not in the tenants file, but holds locks ({count}, such as {lock})", TenantsLeftovers.Cure)
+	TenantsAudit   = row(Row{
+		Code: "tenants_audit", Severity: Outlook, Manual: tenantsRepair,
+		Text: "the audit log cannot be written, and has lost {count} events so far: {error}",
+	})
+	TenantsAuditLost = TenantsAudit.or("the audit log has lost {count} events since the agent started: its lines {event} say whose, and when", "")
+	TenantsCluster   = row(Row{
+		Code: "tenants_cluster", Severity: Outlook, Manual: "docs/tenants-manage.md#restore-a-backup",
+		Text: "a sidecar of {tenant} is refused, because it belongs to the cluster {cluster}",
+		Cure: "if this cluster was restored to replace that one, name it in --tenants-former-clusters",
+	})
+	TenantsPins = row(Row{
+		Code: "tenants_pins", Severity: Outlook, Manual: "docs/tenants-manage.md#rotate-the-certificate",
+		Text: "sidecars of {tenants} lack the pin of the servers' certificate, and lose their locks at the next election or reconnect",
+		Cure: "put the previous certificate back until raftlock members --tenant shows the new pin",
+	})
+	TenantsSuspect = row(Row{
+		Code: "tenants_suspect", Severity: Outlook, Manual: tenantsRepair,
+		Text: "{a line of the tenants file, and why it is probably a mistake}",
+	})
+)
+
+const tenantsRepair = "docs/repair.md#the-setup-for-tenants-has-a-problem"
 
 // Keys and certificates.
+var (
+	CertificateExpires = row(Row{
+		Code: "certificate_expires", Severity: Outlook, Manual: "docs/security.md#certificates-of-your-own",
+		Text: "this agent's certificate expires at {time}", Cure: "renew it",
+	})
+	CertificateExpired = CertificateExpires.or("this agent's certificate expired at {time}", "renew it")
+	KeyMissing         = row(Row{
+		Code: "key_missing", Severity: Outlook, Manual: "docs/security.md#rotate-the-cluster-key",
+		Text: "{key} is missing on {agents}", Cure: "copy the key file there",
+	})
+	KeyFileMissing = KeyMissing.or(KeyMissing.Text, "copy the key file there, and start the agent with --key-file")
+	PlaintextEnds  = row(Row{
+		Code: "plaintext_can_end", Severity: Outlook, Manual: "docs/security.md#from-plaintext-to-a-key",
+		Text: "{who has} {key}: plaintext can be ended with --require-key",
+	})
+	PlaintextEndsLater = PlaintextEnds.or(PlaintextEnds.Text, "first copy the key file to {agents}, which does not answer")
+	OldKey             = row(Row{ // gossip forgets an agent that has stopped cleanly, so no list has every stopped host
+		Code: "old_key", Severity: Outlook, Manual: "docs/security.md#3-remove-the-old-key",
+		Text: "{who has} {key}, which stopped hosts need too: the line of {old keys} can be taken out",
+	})
+	OldKeyLater = OldKey.or(OldKey.Text, PlaintextEndsLater.Cure)
+)
 
 // What raftlock status derives from the list of agents. It is hidden by a finding that knows more.
 var (

@@ -3,6 +3,8 @@ package linkpb
 import (
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/raftlock/raftlock/api/finding"
 )
 
@@ -32,4 +34,14 @@ func (m *MembersAnswer) Found() finding.List {
 		}
 	}
 	return found
+}
+
+// Found returns the problem as a new finding. That of a server of 0.15.0 has its sentence, as it came.
+func (p *TenantProblem) Found() *finding.Finding {
+	f := &finding.Finding{Code: p.Kind, Severity: finding.Outlook, Text: p.Text, Manual: finding.TenantsFile.Manual, Values: map[string]string{}}
+	if p.Fault {
+		f.Severity = finding.Fault
+	}
+	proto.Merge(f, p.Finding)
+	return f
 }

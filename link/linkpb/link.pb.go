@@ -892,8 +892,11 @@ type HelloServer struct {
 	Machine string `protobuf:"bytes,9,opt,name=machine,proto3" json:"machine,omitempty"`
 	// Identifies the tenants' first prefixes that the agent knows. It is empty without a tenants file.
 	FirstPrefixesDigest string `protobuf:"bytes,10,opt,name=first_prefixes_digest,json=firstPrefixesDigest,proto3" json:"first_prefixes_digest,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// Its timeouts of Raft, for the leader's findings. 0: unknown.
+	HeartbeatTimeoutNanos uint64 `protobuf:"varint,11,opt,name=heartbeat_timeout_nanos,json=heartbeatTimeoutNanos,proto3" json:"heartbeat_timeout_nanos,omitempty"`
+	ElectionTimeoutNanos  uint64 `protobuf:"varint,12,opt,name=election_timeout_nanos,json=electionTimeoutNanos,proto3" json:"election_timeout_nanos,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *HelloServer) Reset() {
@@ -994,6 +997,20 @@ func (x *HelloServer) GetFirstPrefixesDigest() string {
 		return x.FirstPrefixesDigest
 	}
 	return ""
+}
+
+func (x *HelloServer) GetHeartbeatTimeoutNanos() uint64 {
+	if x != nil {
+		return x.HeartbeatTimeoutNanos
+	}
+	return 0
+}
+
+func (x *HelloServer) GetElectionTimeoutNanos() uint64 {
+	if x != nil {
+		return x.ElectionTimeoutNanos
+	}
+	return 0
 }
 
 type Welcome struct {
@@ -1774,7 +1791,9 @@ type TenantProblem struct {
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	// The cluster counts as degraded.
-	Fault         bool `protobuf:"varint,3,opt,name=fault,proto3" json:"fault,omitempty"`
+	Fault bool `protobuf:"varint,3,opt,name=fault,proto3" json:"fault,omitempty"`
+	// The same as a value. A server of 0.15.0 neither sends nor reads it.
+	Finding       *v1.Finding `protobuf:"bytes,4,opt,name=finding,proto3" json:"finding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1828,6 +1847,13 @@ func (x *TenantProblem) GetFault() bool {
 		return x.Fault
 	}
 	return false
+}
+
+func (x *TenantProblem) GetFinding() *v1.Finding {
+	if x != nil {
+		return x.Finding
+	}
+	return nil
 }
 
 type Propose struct {
@@ -6461,7 +6487,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\vincarnation\x18\x05 \x01(\x04R\vincarnation\x12\x12\n" +
 	"\x04link\x18\x06 \x01(\x04R\x04link\x125\n" +
 	"\x06server\x18\a \x01(\v2\x1d.raftlock.link.v1.HelloServerR\x06server\x12\x18\n" +
-	"\arelayed\x18\b \x01(\bR\arelayed\"\xb7\x02\n" +
+	"\arelayed\x18\b \x01(\bR\arelayed\"\xa5\x03\n" +
 	"\vHelloServer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -6473,7 +6499,9 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\rprefer_leader\x18\b \x01(\bR\fpreferLeader\x12\x18\n" +
 	"\amachine\x18\t \x01(\tR\amachine\x122\n" +
 	"\x15first_prefixes_digest\x18\n" +
-	" \x01(\tR\x13firstPrefixesDigest\"\xc2\x03\n" +
+	" \x01(\tR\x13firstPrefixesDigest\x126\n" +
+	"\x17heartbeat_timeout_nanos\x18\v \x01(\x04R\x15heartbeatTimeoutNanos\x124\n" +
+	"\x16election_timeout_nanos\x18\f \x01(\x04R\x14electionTimeoutNanos\"\xc2\x03\n" +
 	"\aWelcome\x12;\n" +
 	"\arefusal\x18\x01 \x01(\x0e2!.raftlock.link.v1.Welcome.RefusalR\arefusal\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1b\n" +
@@ -6555,11 +6583,12 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x10\n" +
 	"\x03pin\x18\x02 \x01(\tR\x03pin\x12;\n" +
 	"\bproblems\x18\x04 \x03(\v2\x1f.raftlock.link.v1.TenantProblemR\bproblems\x12%\n" +
-	"\x0eentries_digest\x18\x05 \x01(\tR\rentriesDigestJ\x04\b\x03\x10\x04R\aproblem\"M\n" +
+	"\x0eentries_digest\x18\x05 \x01(\tR\rentriesDigestJ\x04\b\x03\x10\x04R\aproblem\"}\n" +
 	"\rTenantProblem\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
-	"\x05fault\x18\x03 \x01(\bR\x05fault\"\xa5\x02\n" +
+	"\x05fault\x18\x03 \x01(\bR\x05fault\x12.\n" +
+	"\afinding\x18\x04 \x01(\v2\x14.raftlock.v1.FindingR\afinding\"\xa5\x02\n" +
 	"\aPropose\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.raftlock.command.v1.CommandR\acommand\x12-\n" +
@@ -7093,16 +7122,16 @@ var file_link_linkpb_link_proto_goTypes = []any{
 	(*FoundingAnswer)(nil),       // 70: raftlock.link.v1.FoundingAnswer
 	nil,                          // 71: raftlock.link.v1.TenantUse.RefusalsEntry
 	nil,                          // 72: raftlock.link.v1.Beat.PreferredWaitNanosEntry
-	(*command.Command)(nil),      // 73: raftlock.command.v1.Command
-	(*command.Holder)(nil),       // 74: raftlock.command.v1.Holder
-	(command.Gone)(0),            // 75: raftlock.command.v1.Gone
-	(command.EndReason)(0),       // 76: raftlock.command.v1.EndReason
-	(*command.Pair)(nil),         // 77: raftlock.command.v1.Pair
-	(*command.Result)(nil),       // 78: raftlock.command.v1.Result
-	(*command.Standing)(nil),     // 79: raftlock.command.v1.Standing
-	(command.Code)(0),            // 80: raftlock.command.v1.Code
-	(*command.Process)(nil),      // 81: raftlock.command.v1.Process
-	(*v1.Finding)(nil),           // 82: raftlock.v1.Finding
+	(*v1.Finding)(nil),           // 73: raftlock.v1.Finding
+	(*command.Command)(nil),      // 74: raftlock.command.v1.Command
+	(*command.Holder)(nil),       // 75: raftlock.command.v1.Holder
+	(command.Gone)(0),            // 76: raftlock.command.v1.Gone
+	(command.EndReason)(0),       // 77: raftlock.command.v1.EndReason
+	(*command.Pair)(nil),         // 78: raftlock.command.v1.Pair
+	(*command.Result)(nil),       // 79: raftlock.command.v1.Result
+	(*command.Standing)(nil),     // 80: raftlock.command.v1.Standing
+	(command.Code)(0),            // 81: raftlock.command.v1.Code
+	(*command.Process)(nil),      // 82: raftlock.command.v1.Process
 }
 var file_link_linkpb_link_proto_depIdxs = []int32{
 	12,  // 0: raftlock.link.v1.UpBatch.hello:type_name -> raftlock.link.v1.Hello
@@ -7121,99 +7150,100 @@ var file_link_linkpb_link_proto_depIdxs = []int32{
 	72,  // 13: raftlock.link.v1.Beat.preferred_wait_nanos:type_name -> raftlock.link.v1.Beat.PreferredWaitNanosEntry
 	21,  // 14: raftlock.link.v1.Vitals.tenant_port:type_name -> raftlock.link.v1.TenantPort
 	22,  // 15: raftlock.link.v1.TenantPort.problems:type_name -> raftlock.link.v1.TenantProblem
-	73,  // 16: raftlock.link.v1.Propose.command:type_name -> raftlock.command.v1.Command
-	24,  // 17: raftlock.link.v1.Propose.trace:type_name -> raftlock.link.v1.Trace
-	26,  // 18: raftlock.link.v1.Query.get:type_name -> raftlock.link.v1.GetLock
-	31,  // 19: raftlock.link.v1.Query.list:type_name -> raftlock.link.v1.ListLocks
-	32,  // 20: raftlock.link.v1.Query.sessions:type_name -> raftlock.link.v1.ListSessions
-	27,  // 21: raftlock.link.v1.Query.watch:type_name -> raftlock.link.v1.WatchLocks
-	17,  // 22: raftlock.link.v1.Query.tenant:type_name -> raftlock.link.v1.GetTenant
-	28,  // 23: raftlock.link.v1.WatchLocks.after:type_name -> raftlock.link.v1.Position
-	28,  // 24: raftlock.link.v1.WatchLocks.up_to:type_name -> raftlock.link.v1.Position
-	30,  // 25: raftlock.link.v1.LockChanges.changes:type_name -> raftlock.link.v1.LockChange
-	28,  // 26: raftlock.link.v1.LockChanges.position:type_name -> raftlock.link.v1.Position
-	28,  // 27: raftlock.link.v1.LockChange.position:type_name -> raftlock.link.v1.Position
-	3,   // 28: raftlock.link.v1.LockChange.what:type_name -> raftlock.link.v1.LockChange.What
-	74,  // 29: raftlock.link.v1.LockChange.holder:type_name -> raftlock.command.v1.Holder
-	75,  // 30: raftlock.link.v1.LockChange.gone:type_name -> raftlock.command.v1.Gone
-	76,  // 31: raftlock.link.v1.LockChange.ended:type_name -> raftlock.command.v1.EndReason
-	77,  // 32: raftlock.link.v1.ListLocks.metadata:type_name -> raftlock.command.v1.Pair
-	34,  // 33: raftlock.link.v1.Down.beat:type_name -> raftlock.link.v1.BeatAnswer
-	35,  // 34: raftlock.link.v1.Down.proposed:type_name -> raftlock.link.v1.Proposed
-	36,  // 35: raftlock.link.v1.Down.notice:type_name -> raftlock.link.v1.Notice
-	37,  // 36: raftlock.link.v1.Down.query:type_name -> raftlock.link.v1.QueryAnswer
-	0,   // 37: raftlock.link.v1.BeatAnswer.membership:type_name -> raftlock.link.v1.Membership
-	4,   // 38: raftlock.link.v1.Proposed.outcome:type_name -> raftlock.link.v1.Proposed.Outcome
-	78,  // 39: raftlock.link.v1.Proposed.result:type_name -> raftlock.command.v1.Result
-	24,  // 40: raftlock.link.v1.Proposed.holder:type_name -> raftlock.link.v1.Trace
-	74,  // 41: raftlock.link.v1.Proposed.held_by:type_name -> raftlock.command.v1.Holder
-	79,  // 42: raftlock.link.v1.Notice.standing:type_name -> raftlock.command.v1.Standing
-	76,  // 43: raftlock.link.v1.Notice.ended:type_name -> raftlock.command.v1.EndReason
-	40,  // 44: raftlock.link.v1.QueryAnswer.locks:type_name -> raftlock.link.v1.LockInfo
-	39,  // 45: raftlock.link.v1.QueryAnswer.sessions:type_name -> raftlock.link.v1.SessionInfo
-	29,  // 46: raftlock.link.v1.QueryAnswer.changes:type_name -> raftlock.link.v1.LockChanges
-	38,  // 47: raftlock.link.v1.QueryAnswer.counts:type_name -> raftlock.link.v1.LockCounts
-	16,  // 48: raftlock.link.v1.QueryAnswer.tenant:type_name -> raftlock.link.v1.TenantUse
-	80,  // 49: raftlock.link.v1.QueryAnswer.refusal:type_name -> raftlock.command.v1.Code
-	81,  // 50: raftlock.link.v1.SessionInfo.processes:type_name -> raftlock.command.v1.Process
-	74,  // 51: raftlock.link.v1.LockInfo.holder:type_name -> raftlock.command.v1.Holder
-	77,  // 52: raftlock.link.v1.LockInfo.metadata:type_name -> raftlock.command.v1.Pair
-	41,  // 53: raftlock.link.v1.LockInfo.held_by:type_name -> raftlock.link.v1.LockHolder
-	42,  // 54: raftlock.link.v1.LockInfo.queue:type_name -> raftlock.link.v1.LockWaiter
-	74,  // 55: raftlock.link.v1.LockHolder.holder:type_name -> raftlock.command.v1.Holder
-	74,  // 56: raftlock.link.v1.LockWaiter.waiter:type_name -> raftlock.command.v1.Holder
-	53,  // 57: raftlock.link.v1.Question.term:type_name -> raftlock.link.v1.Term
-	63,  // 58: raftlock.link.v1.Question.founding:type_name -> raftlock.link.v1.Founding
-	55,  // 59: raftlock.link.v1.Question.members:type_name -> raftlock.link.v1.Members
-	25,  // 60: raftlock.link.v1.Question.read:type_name -> raftlock.link.v1.Query
-	46,  // 61: raftlock.link.v1.Question.order:type_name -> raftlock.link.v1.Order
-	49,  // 62: raftlock.link.v1.Question.recovery:type_name -> raftlock.link.v1.Recovery
-	44,  // 63: raftlock.link.v1.Question.successors:type_name -> raftlock.link.v1.Successors
-	45,  // 64: raftlock.link.v1.Successors.successors:type_name -> raftlock.link.v1.Successor
-	5,   // 65: raftlock.link.v1.Successor.stage:type_name -> raftlock.link.v1.Successor.Stage
-	47,  // 66: raftlock.link.v1.Order.transfer:type_name -> raftlock.link.v1.Transfer
-	50,  // 67: raftlock.link.v1.Recovery.survey:type_name -> raftlock.link.v1.Survey
-	51,  // 68: raftlock.link.v1.Recovery.follow:type_name -> raftlock.link.v1.Follow
-	60,  // 69: raftlock.link.v1.RecoveryAnswer.term:type_name -> raftlock.link.v1.TermAnswer
-	62,  // 70: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
-	62,  // 71: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
-	58,  // 72: raftlock.link.v1.Term.candidate_members:type_name -> raftlock.link.v1.RaftServer
-	54,  // 73: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
-	58,  // 74: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
-	58,  // 75: raftlock.link.v1.MembersAnswer.others:type_name -> raftlock.link.v1.RaftServer
-	16,  // 76: raftlock.link.v1.MembersAnswer.tenants:type_name -> raftlock.link.v1.TenantUse
-	57,  // 77: raftlock.link.v1.MembersAnswer.tenant_links:type_name -> raftlock.link.v1.TenantLink
-	22,  // 78: raftlock.link.v1.MembersAnswer.tenant_problems:type_name -> raftlock.link.v1.TenantProblem
-	82,  // 79: raftlock.link.v1.MembersAnswer.findings:type_name -> raftlock.v1.Finding
-	20,  // 80: raftlock.link.v1.RaftServer.vitals:type_name -> raftlock.link.v1.Vitals
-	60,  // 81: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
-	70,  // 82: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
-	56,  // 83: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
-	37,  // 84: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
-	48,  // 85: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
-	52,  // 86: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
-	44,  // 87: raftlock.link.v1.Answer.successors:type_name -> raftlock.link.v1.Successors
-	1,   // 88: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
-	62,  // 89: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
-	61,  // 90: raftlock.link.v1.TermAnswer.relay:type_name -> raftlock.link.v1.RelayOffer
-	66,  // 91: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
-	67,  // 92: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
-	68,  // 93: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
-	69,  // 94: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
-	65,  // 95: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
-	64,  // 96: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
-	6,   // 97: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
-	9,   // 98: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
-	43,  // 99: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
-	7,   // 100: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
-	11,  // 101: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
-	59,  // 102: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
-	8,   // 103: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
-	101, // [101:104] is the sub-list for method output_type
-	98,  // [98:101] is the sub-list for method input_type
-	98,  // [98:98] is the sub-list for extension type_name
-	98,  // [98:98] is the sub-list for extension extendee
-	0,   // [0:98] is the sub-list for field type_name
+	73,  // 16: raftlock.link.v1.TenantProblem.finding:type_name -> raftlock.v1.Finding
+	74,  // 17: raftlock.link.v1.Propose.command:type_name -> raftlock.command.v1.Command
+	24,  // 18: raftlock.link.v1.Propose.trace:type_name -> raftlock.link.v1.Trace
+	26,  // 19: raftlock.link.v1.Query.get:type_name -> raftlock.link.v1.GetLock
+	31,  // 20: raftlock.link.v1.Query.list:type_name -> raftlock.link.v1.ListLocks
+	32,  // 21: raftlock.link.v1.Query.sessions:type_name -> raftlock.link.v1.ListSessions
+	27,  // 22: raftlock.link.v1.Query.watch:type_name -> raftlock.link.v1.WatchLocks
+	17,  // 23: raftlock.link.v1.Query.tenant:type_name -> raftlock.link.v1.GetTenant
+	28,  // 24: raftlock.link.v1.WatchLocks.after:type_name -> raftlock.link.v1.Position
+	28,  // 25: raftlock.link.v1.WatchLocks.up_to:type_name -> raftlock.link.v1.Position
+	30,  // 26: raftlock.link.v1.LockChanges.changes:type_name -> raftlock.link.v1.LockChange
+	28,  // 27: raftlock.link.v1.LockChanges.position:type_name -> raftlock.link.v1.Position
+	28,  // 28: raftlock.link.v1.LockChange.position:type_name -> raftlock.link.v1.Position
+	3,   // 29: raftlock.link.v1.LockChange.what:type_name -> raftlock.link.v1.LockChange.What
+	75,  // 30: raftlock.link.v1.LockChange.holder:type_name -> raftlock.command.v1.Holder
+	76,  // 31: raftlock.link.v1.LockChange.gone:type_name -> raftlock.command.v1.Gone
+	77,  // 32: raftlock.link.v1.LockChange.ended:type_name -> raftlock.command.v1.EndReason
+	78,  // 33: raftlock.link.v1.ListLocks.metadata:type_name -> raftlock.command.v1.Pair
+	34,  // 34: raftlock.link.v1.Down.beat:type_name -> raftlock.link.v1.BeatAnswer
+	35,  // 35: raftlock.link.v1.Down.proposed:type_name -> raftlock.link.v1.Proposed
+	36,  // 36: raftlock.link.v1.Down.notice:type_name -> raftlock.link.v1.Notice
+	37,  // 37: raftlock.link.v1.Down.query:type_name -> raftlock.link.v1.QueryAnswer
+	0,   // 38: raftlock.link.v1.BeatAnswer.membership:type_name -> raftlock.link.v1.Membership
+	4,   // 39: raftlock.link.v1.Proposed.outcome:type_name -> raftlock.link.v1.Proposed.Outcome
+	79,  // 40: raftlock.link.v1.Proposed.result:type_name -> raftlock.command.v1.Result
+	24,  // 41: raftlock.link.v1.Proposed.holder:type_name -> raftlock.link.v1.Trace
+	75,  // 42: raftlock.link.v1.Proposed.held_by:type_name -> raftlock.command.v1.Holder
+	80,  // 43: raftlock.link.v1.Notice.standing:type_name -> raftlock.command.v1.Standing
+	77,  // 44: raftlock.link.v1.Notice.ended:type_name -> raftlock.command.v1.EndReason
+	40,  // 45: raftlock.link.v1.QueryAnswer.locks:type_name -> raftlock.link.v1.LockInfo
+	39,  // 46: raftlock.link.v1.QueryAnswer.sessions:type_name -> raftlock.link.v1.SessionInfo
+	29,  // 47: raftlock.link.v1.QueryAnswer.changes:type_name -> raftlock.link.v1.LockChanges
+	38,  // 48: raftlock.link.v1.QueryAnswer.counts:type_name -> raftlock.link.v1.LockCounts
+	16,  // 49: raftlock.link.v1.QueryAnswer.tenant:type_name -> raftlock.link.v1.TenantUse
+	81,  // 50: raftlock.link.v1.QueryAnswer.refusal:type_name -> raftlock.command.v1.Code
+	82,  // 51: raftlock.link.v1.SessionInfo.processes:type_name -> raftlock.command.v1.Process
+	75,  // 52: raftlock.link.v1.LockInfo.holder:type_name -> raftlock.command.v1.Holder
+	78,  // 53: raftlock.link.v1.LockInfo.metadata:type_name -> raftlock.command.v1.Pair
+	41,  // 54: raftlock.link.v1.LockInfo.held_by:type_name -> raftlock.link.v1.LockHolder
+	42,  // 55: raftlock.link.v1.LockInfo.queue:type_name -> raftlock.link.v1.LockWaiter
+	75,  // 56: raftlock.link.v1.LockHolder.holder:type_name -> raftlock.command.v1.Holder
+	75,  // 57: raftlock.link.v1.LockWaiter.waiter:type_name -> raftlock.command.v1.Holder
+	53,  // 58: raftlock.link.v1.Question.term:type_name -> raftlock.link.v1.Term
+	63,  // 59: raftlock.link.v1.Question.founding:type_name -> raftlock.link.v1.Founding
+	55,  // 60: raftlock.link.v1.Question.members:type_name -> raftlock.link.v1.Members
+	25,  // 61: raftlock.link.v1.Question.read:type_name -> raftlock.link.v1.Query
+	46,  // 62: raftlock.link.v1.Question.order:type_name -> raftlock.link.v1.Order
+	49,  // 63: raftlock.link.v1.Question.recovery:type_name -> raftlock.link.v1.Recovery
+	44,  // 64: raftlock.link.v1.Question.successors:type_name -> raftlock.link.v1.Successors
+	45,  // 65: raftlock.link.v1.Successors.successors:type_name -> raftlock.link.v1.Successor
+	5,   // 66: raftlock.link.v1.Successor.stage:type_name -> raftlock.link.v1.Successor.Stage
+	47,  // 67: raftlock.link.v1.Order.transfer:type_name -> raftlock.link.v1.Transfer
+	50,  // 68: raftlock.link.v1.Recovery.survey:type_name -> raftlock.link.v1.Survey
+	51,  // 69: raftlock.link.v1.Recovery.follow:type_name -> raftlock.link.v1.Follow
+	60,  // 70: raftlock.link.v1.RecoveryAnswer.term:type_name -> raftlock.link.v1.TermAnswer
+	62,  // 71: raftlock.link.v1.RecoveryAnswer.committed:type_name -> raftlock.link.v1.LogEnd
+	62,  // 72: raftlock.link.v1.Term.candidate:type_name -> raftlock.link.v1.LogEnd
+	58,  // 73: raftlock.link.v1.Term.candidate_members:type_name -> raftlock.link.v1.RaftServer
+	54,  // 74: raftlock.link.v1.Term.twin:type_name -> raftlock.link.v1.Twin
+	58,  // 75: raftlock.link.v1.MembersAnswer.servers:type_name -> raftlock.link.v1.RaftServer
+	58,  // 76: raftlock.link.v1.MembersAnswer.others:type_name -> raftlock.link.v1.RaftServer
+	16,  // 77: raftlock.link.v1.MembersAnswer.tenants:type_name -> raftlock.link.v1.TenantUse
+	57,  // 78: raftlock.link.v1.MembersAnswer.tenant_links:type_name -> raftlock.link.v1.TenantLink
+	22,  // 79: raftlock.link.v1.MembersAnswer.tenant_problems:type_name -> raftlock.link.v1.TenantProblem
+	73,  // 80: raftlock.link.v1.MembersAnswer.findings:type_name -> raftlock.v1.Finding
+	20,  // 81: raftlock.link.v1.RaftServer.vitals:type_name -> raftlock.link.v1.Vitals
+	60,  // 82: raftlock.link.v1.Answer.term:type_name -> raftlock.link.v1.TermAnswer
+	70,  // 83: raftlock.link.v1.Answer.founding:type_name -> raftlock.link.v1.FoundingAnswer
+	56,  // 84: raftlock.link.v1.Answer.members:type_name -> raftlock.link.v1.MembersAnswer
+	37,  // 85: raftlock.link.v1.Answer.read:type_name -> raftlock.link.v1.QueryAnswer
+	48,  // 86: raftlock.link.v1.Answer.order:type_name -> raftlock.link.v1.OrderAnswer
+	52,  // 87: raftlock.link.v1.Answer.recovery:type_name -> raftlock.link.v1.RecoveryAnswer
+	44,  // 88: raftlock.link.v1.Answer.successors:type_name -> raftlock.link.v1.Successors
+	1,   // 89: raftlock.link.v1.TermAnswer.memory:type_name -> raftlock.link.v1.Memory
+	62,  // 90: raftlock.link.v1.TermAnswer.log_end:type_name -> raftlock.link.v1.LogEnd
+	61,  // 91: raftlock.link.v1.TermAnswer.relay:type_name -> raftlock.link.v1.RelayOffer
+	66,  // 92: raftlock.link.v1.Founding.promise:type_name -> raftlock.link.v1.Promise
+	67,  // 93: raftlock.link.v1.Founding.abandon:type_name -> raftlock.link.v1.Abandon
+	68,  // 94: raftlock.link.v1.Founding.start:type_name -> raftlock.link.v1.Start
+	69,  // 95: raftlock.link.v1.Founding.inquire:type_name -> raftlock.link.v1.Inquire
+	65,  // 96: raftlock.link.v1.FoundingList.members:type_name -> raftlock.link.v1.FoundingMember
+	64,  // 97: raftlock.link.v1.Promise.list:type_name -> raftlock.link.v1.FoundingList
+	6,   // 98: raftlock.link.v1.FoundingAnswer.standing:type_name -> raftlock.link.v1.FoundingAnswer.Standing
+	9,   // 99: raftlock.link.v1.Peer.Link:input_type -> raftlock.link.v1.UpBatch
+	43,  // 100: raftlock.link.v1.Peer.Ask:input_type -> raftlock.link.v1.Question
+	7,   // 101: raftlock.link.v1.Peer.Snapshot:input_type -> raftlock.link.v1.SnapshotRequest
+	11,  // 102: raftlock.link.v1.Peer.Link:output_type -> raftlock.link.v1.DownBatch
+	59,  // 103: raftlock.link.v1.Peer.Ask:output_type -> raftlock.link.v1.Answer
+	8,   // 104: raftlock.link.v1.Peer.Snapshot:output_type -> raftlock.link.v1.SnapshotPart
+	102, // [102:105] is the sub-list for method output_type
+	99,  // [99:102] is the sub-list for method input_type
+	99,  // [99:99] is the sub-list for extension type_name
+	99,  // [99:99] is the sub-list for extension extendee
+	0,   // [0:99] is the sub-list for field type_name
 }
 
 func init() { file_link_linkpb_link_proto_init() }

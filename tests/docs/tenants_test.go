@@ -2,11 +2,11 @@ package docs
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 func TestTenantsPageHasTheDefaultQuotas(t *testing.T) {
@@ -21,14 +21,13 @@ func TestTenantsPageHasTheDefaultQuotas(t *testing.T) {
 }
 
 func TestEachKindOfTenantsProblemHasItsGaugeAndItsCure(t *testing.T) {
-	kinds := regexp.MustCompile(`ProblemKind = "(\w+)"`).FindAllStringSubmatch(read(t, "agent/cluster/tenants/problem.go"), -1)
-	if len(kinds) == 0 {
-		t.Fatal("found no kind")
-	}
-	for _, kind := range kinds {
+	for _, r := range finding.Table {
+		if !strings.HasPrefix(r.Code, "tenants_") || r == finding.TenantsNoPort { // the gauge counts it as tenants_differ
+			continue
+		}
 		for _, page := range []string{"docs/metrics.md", "docs/repair.md"} { // another test compares the first with the gauges
-			if !strings.Contains(read(t, page), "`"+kind[1]+"`") {
-				t.Errorf("%s lacks %s", page, kind[1])
+			if !strings.Contains(read(t, page), "`"+r.Code+"`") {
+				t.Errorf("%s lacks %s", page, r.Code)
 			}
 		}
 	}

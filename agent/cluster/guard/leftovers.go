@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -132,13 +133,12 @@ func (g *Guard) leftoverProblems() (problems []*tenants.Problem) {
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(found.holds)) {
-		holds, what := found.holds[name], "holds locks outside its prefixes"
+		holds := found.holds[name]
+		f := finding.TenantsLeftovers.New(name, holds.count, tenants.Quote(holds.example))
 		if holds.removed {
-			what = "is not in the tenants file, but holds locks"
+			f = finding.TenantsRemoved.New(name, holds.count, tenants.Quote(holds.example))
 		}
-		problems = append(problems, tenants.ProblemLeftovers.Warning(
-			"the tenant %s %s (%d, such as %.80q): undo the edit, or release them; raftlock admin force-release --tenant %[1]s --dry-run lists all its holds",
-			name, what, holds.count, holds.example))
+		problems = append(problems, tenants.NewProblem(f))
 	}
 	return problems
 }

@@ -1,10 +1,12 @@
 package guard
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 // A sidecar without --prefix takes the first prefix that the leader names, and keeps it while it runs. If
@@ -84,14 +86,10 @@ func (g *Guard) prefixProblem(t *tenants.Tenant) *tenants.Problem {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if p := g.prefixes[t.Name]; p.binds(t, hasLocks, g.cfg.Clock()) && p.prefix != t.Prefixes[0] {
-		return tenants.ProblemPrefix.Warning(
-			"the sidecars of the tenant %s use the prefix %.80q, but its first is now %.80q, so a name could come to mean two locks: list %.80[2]q first again",
-			t.Name, p.prefix, t.Prefixes[0])
+		return tenants.NewProblem(finding.TenantsPrefix.New(t.Name, tenants.Quote(p.prefix), tenants.Quote(t.Prefixes[0])))
 	}
 	if s := g.firstSidecar(t.Name, func(s *Sidecar) bool { return s.prefix != nil && s.prefix.prefix != t.Prefixes[0] }); s != nil {
-		return tenants.ProblemPrefix.Warning(
-			"the sidecar %.100s uses the prefix %.80q, but new ones get %.80q, so a name can have two holders: undo the edit, or restart it with its programs",
-			s.agent, s.prefix.prefix, t.Prefixes[0])
+		return tenants.NewProblem(finding.TenantsSidecarPrefix.New(fmt.Sprintf("%.100s", s.agent), tenants.Quote(s.prefix.prefix), tenants.Quote(t.Prefixes[0])))
 	}
 	return nil
 }

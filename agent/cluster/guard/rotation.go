@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 // nextToken returns the beginning of the hash of the login token in the sidecar's file. It is empty if
@@ -33,6 +34,5 @@ func (g *Guard) WithoutPin(pin string) *tenants.Problem {
 	if len(names) == 0 {
 		return nil
 	}
-	return tenants.ProblemPins.Warning("sidecars of %.200s lack the pin of the servers' certificate, and lose their locks at the next election or reconnect: "+
-		"put the previous certificate back until raftlock members --tenant shows the new pin", strings.Join(names, ", "))
+	return tenants.NewProblem(finding.TenantsPins.New(fmt.Sprintf("%.200s", strings.Join(names, ", "))))
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/internal/typed"
@@ -30,7 +31,7 @@ func (l *Leader) NoteDiskFault(fault string) { l.room.fault.Store(fault) }
 
 // KeptOutlook names the user with the most kept locks, once kept locks take a quarter of the room. That is
 // well before the cluster is full, and no process is left that would show whose they are.
-func (l *Leader) KeptOutlook() []string {
+func (l *Leader) KeptOutlook() *finding.Finding {
 	var top fsm.Keeper
 	var all int64
 	l.replica.Inspect(func(s *fsm.State) { top, all = s.TopKeeper() })
@@ -38,8 +39,7 @@ func (l *Leader) KeptOutlook() []string {
 	if top.User == "" || stateMax == 0 || all < stateMax/4 { // without any room, the disks are to blame
 		return nil
 	}
-	return []string{fmt.Sprintf("kept locks take %s of the room for %s; %s has the largest share, with %d locks",
-		typed.Size(all), typed.Size(stateMax), top.User, top.Locks)}
+	return finding.KeptLocks.New(typed.Size(all), typed.Size(stateMax), top.User, top.Locks)
 }
 
 // admitAddition refuses a command that would add to a full state. For all others it returns nil.

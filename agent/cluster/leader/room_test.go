@@ -20,7 +20,7 @@ func TestOutlookNamesWhoKeepsLocks(t *testing.T) {
 				t.Fatalf("with a few locks: %q", got)
 			}
 		}
-		if got := fmt.Sprint(l.KeptOutlook()); !strings.Contains(got, "of the room for 8.0 KiB; uid:1 has the largest share, with 30 locks") {
+		if got := l.KeptOutlook().GetText(); !strings.Contains(got, "of the room for 8.0 KiB; uid:1 has the largest share, with 30 locks") {
 			t.Errorf("half full: %s", got)
 		}
 		time.Sleep(2 * time.Minute)

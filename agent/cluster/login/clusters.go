@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 // strandedFor is how long a refusal stays a problem. A refused sidecar tries again every few seconds.
@@ -34,6 +35,5 @@ func (s *Server) Problem() *tenants.Problem {
 	if last == nil || time.Since(last.at) > strandedFor {
 		return nil
 	}
-	return tenants.ProblemCluster.Warning("a sidecar of %s is refused, because it belongs to the cluster %.60q: "+
-		"if this cluster was restored to replace that one, name it in --tenants-former-clusters", last.tenant, last.cluster)
+	return tenants.NewProblem(finding.TenantsCluster.New(last.tenant, tenants.Quote(last.cluster)))
 }

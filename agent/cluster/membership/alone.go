@@ -3,6 +3,8 @@ package membership
 import (
 	"fmt"
 	"time"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 const (
@@ -40,18 +42,14 @@ func (b *Bootstrap) awaitsSilentTargets(v snapshot, now time.Time) bool {
 	return false
 }
 
-// ExpectWarning tells the operator what to change if the cluster has more voters than this agent would
-// found one with. Otherwise it returns "".
-func (c Config) ExpectWarning(voters int) string {
-	want := min(voters, expectMax)
-	if c.Forwarder || c.Expect >= want {
-		return ""
+// ExpectWarning warns if the cluster has more voters than this agent would found one with. Otherwise it returns nil.
+func (c Config) ExpectWarning(voters int) *finding.Finding {
+	switch want := min(voters, expectMax); {
+	case c.Forwarder || c.Expect >= want:
+		return nil
+	case c.JoinOnly:
+		return finding.LowExpectJoinOnly.New(c.Expect, voters, want)
+	default:
+		return finding.LowExpect.New(c.Expect, voters, want)
 	}
-	danger := "hosts that lose their disks could start a second cluster"
-	if c.JoinOnly {
-		danger = "recover --empty or a new founding would make a cluster with too few"
-	}
-	return fmt.Sprintf("this agent has expect: %d, but the cluster is to have %d voters, so %s: "+
-		"on every host, set expect: %d and name %d voters in initial (with Helm: voters=%d); see docs/hosts.md#set-the-number-of-voters",
-		c.Expect, voters, danger, want, want, want)
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 // silentTargets is the Config.SilentTargets of a simulated host.
@@ -113,7 +115,7 @@ func TestExpectWarning(t *testing.T) {
 		{Config{Expect: 1}, 0, ""},
 		{Config{Expect: 1, Forwarder: true}, 3, ""},
 	} {
-		if got := c.cfg.ExpectWarning(c.voters); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+		if got := finding.Sentence(c.cfg.ExpectWarning(c.voters)); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("expect %d with %d voters: got %q, want %q", c.cfg.Expect, c.voters, got, c.want)
 		}
 	}

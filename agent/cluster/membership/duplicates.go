@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -91,41 +92,34 @@ func NewDuplicates(cfg DuplicatesConfig) *Duplicates {
 	return &Duplicates{cfg: cfg, logged: rate.Sometimes{Interval: duplicateLogInterval}}
 }
 
-// Problem says where another agent with this server id was seen recently, and what to do. Otherwise it returns "".
-func (d *Duplicates) Problem() string {
+// Problem says where another agent with this server id was seen recently, and what to do. Otherwise it returns nil.
+func (d *Duplicates) Problem() *finding.Finding {
 	d.mu.Lock()
 	address, seen, original := d.address, d.seen, d.original
 	d.mu.Unlock()
 	switch {
 	case time.Since(seen) <= duplicateAge:
-		return fmt.Sprintf("%v, at %s: %s", ErrDuplicate, address, d.advice())
+		return d.advice(address)
 	case original != "":
-		return fmt.Sprintf("this agent has an outdated copy of the only voter, which ran at %s and does not answer now: "+
-			"start that voter again, and do not restart this agent. Only if the voter and its disk are gone for good, "+
-			"recover on a standby and empty this data directory, or else stop all applications and restart this agent, "+
-			"which then takes over without the latest locks: "+
-			"see docs/operate.md#an-outdated-copy-of-the-only-voter", original)
+		return finding.DuplicateOutdated.New(original)
 	}
-	return ""
+	return nil
 }
 
 // advice says which of the two data directories may be emptied. Only the agent that runs the Raft server has
 // the current log and votes, even if its host is the clone.
-func (d *Duplicates) advice() string {
+func (d *Duplicates) advice(address string) *finding.Finding {
 	this := d.cfg.Votes()
 	d.mu.Lock()
 	other := time.Since(d.member) <= duplicateAge || d.original != ""
 	d.mu.Unlock()
 	switch {
 	case this && !other:
-		return "this agent is the working member, so keep its data; " +
-			"stop the other one, and start that with an empty --data-dir and this one in --join"
+		return finding.DuplicateThere.New(address)
 	case other && !this:
-		return "the other agent is the working member, so keep its data; " +
-			"stop this one, and start it with an empty --data-dir and the other one in --join"
+		return finding.DuplicateHere.New(address)
 	}
-	return "first find out which host is the clone; " +
-		"stop only its agent, and start that with an empty --data-dir and the original in --join"
+	return finding.Duplicate.New(address)
 }
 
 // noteRole records what the duplicate has answered about its Raft server.
@@ -152,7 +146,7 @@ func (d *Duplicates) note(address string) {
 	d.address, d.seen = address, time.Now()
 	d.mu.Unlock()
 	d.logged.Do(func() {
-		d.cfg.Log.Error("two agents run on copies of one data directory: "+d.advice(),
+		d.cfg.Log.Error("two agents run on copies of one data directory", "advice", finding.Sentence(d.advice(address)),
 			key.Node, d.cfg.ServerID, "this", d.cfg.Address, "other", address)
 	})
 }

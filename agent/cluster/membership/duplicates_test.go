@@ -59,7 +59,7 @@ func TestCloneOfTheOnlyVoterKeepsWaiting(t *testing.T) {
 					t.Fatalf("the clone still waits: %t", waits)
 				}
 				time.Sleep(time.Minute)
-				if got := d.Problem(); strings.Contains(got, "which ran at at-n1") != c.waits || !c.waits && got != "" {
+				if got := d.Problem().GetText(); strings.Contains(got, "which ran at at-n1") != c.waits || !c.waits && got != "" {
 					t.Errorf("the clone says %q", got)
 				}
 			})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
@@ -19,39 +20,30 @@ const watchInterval = 2 * time.Second
 // its own. When restarted, the agent waits without starting Raft.
 var ErrHeldBack = errors.New("the voters of this cluster were lost, and another cluster was made from its state")
 
-// replacedHeadline begins the status of an agent whose cluster has a child, and is the message in the log when Raft stops.
-const replacedHeadline = "a recovery has replaced this cluster"
-
-// Doing returns a status text: what this agent waits for, or else what an administrator must decide. Both
-// are empty if there is nothing to report.
-func (r *Recovery) Doing() (wait, decide string) {
+// Doing returns what this agent waits for, or else what an administrator must decide, or else nil.
+func (r *Recovery) Doing() *finding.Finding {
 	if r.record().Wait > 0 {
-		return "waits until the last lease of the cluster that was given up has ended", ""
+		return finding.RecoveryWait.New()
 	}
 	if begun := r.record().Begun; begun != "" && len(r.places(begun)) > 0 {
-		return "", "other hosts wait for a new cluster that this one was about to begin: run the command again that was cut off here, " +
-			"raftlock admin recover or raftlock snapshot restore"
+		return finding.RecoveryCutOff.New()
 	}
 	if r.waits.Load() {
-		return "a recovery is under way: it waits until the last lease of the lost cluster has ended", ""
+		return finding.RecoveryUnderWay.New()
 	}
 	child := r.knownChild()
 	if child == "" || r.cfg.Reached() && !r.Stopped() {
-		return "", ""
+		return nil
 	}
-	return "", replacedHeadline + ": " + r.replacedAdvice(child)
+	return r.replacedBy(child)
 }
 
-// replacedAdvice names both ways out.
-func (r *Recovery) replacedAdvice(child string) string {
+// replacedBy names both ways out.
+func (r *Recovery) replacedBy(child string) *finding.Finding {
 	if own := r.cfg.ClusterID(); !membership.Descends(child, own) {
-		return fmt.Sprintf("this host is in the cluster %s, which has stopped because cluster %s has disowned it, or comes from another recovery; "+
-			"to keep that cluster, move this one's hosts to it; "+
-			"to keep this cluster, stop that one, and run raftlock admin disown on one host of this one; %s", own, child, rivalSteps)
+		return finding.RecoveryOther.New(own, child)
 	}
-	return fmt.Sprintf("this host is in the old cluster %s, from which cluster %s was recovered; "+
-		"to keep the recovered cluster, run raftlock admin follow on each host of the old one; "+
-		"to keep the old cluster, stop the recovered one, and run raftlock admin disown on one host of the old one; %s", r.cfg.ClusterID(), child, rivalSteps)
+	return finding.Recovery.New(r.cfg.ClusterID(), child)
 }
 
 // AwaitMayVote blocks until this agent's Raft server may start, or ctx ends. The server must wait

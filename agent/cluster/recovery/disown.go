@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -69,7 +70,7 @@ func (r *Recovery) LookToDisown(ctx context.Context) (*Disowning, error) {
 }
 
 func refusalToDisown(why string) error {
-	return refuse("%s, so two clusters would grant the same locks: first stop all agents of the recovered cluster; %s", why, rivalSteps)
+	return refuse("%s, so two clusters would grant the same locks: first stop all agents of the recovered cluster; see %s", why, finding.Rival.Manual)
 }
 
 // children returns the ids of all children that this agent knows of, and that are not disowned.

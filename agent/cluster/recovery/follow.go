@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
@@ -17,8 +18,8 @@ import (
 func (r *Recovery) Follow(ctx context.Context, clusterID string) (string, error) {
 	own, rec := r.cfg.ClusterID(), r.record()
 	switch rival := r.RivalProblem(); {
-	case rival != "":
-		return "", Refusal(rival)
+	case rival != nil:
+		return "", Refusal(finding.Sentence(rival))
 	case own == "":
 		return "", refuse("this agent belongs to no cluster yet: it joins one automatically as soon as it finds one")
 	case r.cfg.Reached():
@@ -27,7 +28,7 @@ func (r *Recovery) Follow(ctx context.Context, clusterID string) (string, error)
 		return rec.Next.ClusterID, nil
 	}
 	if other := r.stoppedBy(); clusterID == "" && other != "" && !membership.Descends(other, own) {
-		return "", Refusal(r.replacedAdvice(other))
+		return "", Refusal(finding.Sentence(r.replacedBy(other)))
 	}
 	children := r.childrenInView()
 	if n := len(rec.Disowned); len(children) == 0 && n > 0 {

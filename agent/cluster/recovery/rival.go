@@ -2,12 +2,12 @@ package recovery
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
 )
 
@@ -16,10 +16,6 @@ const (
 	rivalInterval = 4 * time.Second
 	// rivalLogInterval is the shortest time between two errors in the log about a rival.
 	rivalLogInterval = time.Minute
-
-	// rivalHeadline begins the status of an agent whose cluster has a rival, and is the message in its log.
-	rivalHeadline = "more than one cluster grants locks"
-	rivalSteps    = "see docs/recover.md#if-the-old-cluster-returns"
 )
 
 // WatchRivals looks for a rival while this agent leads, and logs the rival that this agent has heard of. A Raft member that
@@ -50,11 +46,11 @@ func (r *Recovery) WatchRivals(ctx context.Context) error {
 		r.rivalFound.Store(found)
 		r.childLeads.Store(r.isChild(looked))
 
-		switch advice := r.rivalAdvice(); {
-		case advice != "" && time.Since(logged) >= rivalLogInterval:
-			r.cfg.Log.Error(rivalHeadline, "advice", advice)
+		switch rival := r.RivalProblem(); {
+		case rival != nil && time.Since(logged) >= rivalLogInterval:
+			r.cfg.Log.Error("more than one cluster grants locks", "advice", finding.Sentence(rival))
 			logged, endIsDue = time.Now(), true
-		case advice == "" && endIsDue && r.cfg.Reached():
+		case rival == nil && endIsDue && r.cfg.Reached():
 			r.cfg.Log.Info("the other cluster has lost its leader, or is out of reach")
 			endIsDue = false
 		}
@@ -70,32 +66,22 @@ func (r *Recovery) RivalFound() string {
 // HearRival records what this agent's leader has said: the id of a rival, or "" if it knows of none.
 func (r *Recovery) HearRival(clusterID string) { r.rivalHeard.Store(clusterID) }
 
-// RivalProblem returns the status text about a rival of this agent's cluster, or "". It asks no other agent.
-func (r *Recovery) RivalProblem() string {
-	if advice := r.rivalAdvice(); advice != "" {
-		return rivalHeadline + ": " + advice
-	}
-	return ""
-}
-
-// rivalAdvice says on which side this agent is, and which cluster to stop. It returns "" if there is no rival.
-func (r *Recovery) rivalAdvice() string {
+// RivalProblem says on which side this agent is, and which cluster to stop. It returns nil if there is no rival, and
+// asks no other agent.
+func (r *Recovery) RivalProblem() *finding.Finding {
 	rival, _ := r.rivalHeard.Load().(string)
 	if rival == "" || !r.cfg.Reached() || r.Stopped() { // Doing explains a stop
-		return ""
+		return nil
 	}
 	switch own := r.cfg.ClusterID(); {
 	case r.successors().disowns(rival):
-		return fmt.Sprintf("this host is in the cluster %s, which an administrator has kept, and the disowned cluster %s has a leader again; "+
-			"stop all agents of the disowned cluster: %s", own, rival, rivalSteps)
+		return finding.RivalDisowned.New(own, rival)
 	case membership.Descends(rival, own):
-		return fmt.Sprintf("this host is in the old cluster %s, and the recovered cluster %s has a leader too; %s", own, rival, rivalSteps)
+		return finding.Rival.New(own, rival)
 	case membership.Descends(own, rival):
-		return fmt.Sprintf("this host is in the recovered cluster %s, and the old cluster %s has a leader too; "+
-			"if that does not stop within seconds, its status says why: %s", own, rival, rivalSteps)
+		return finding.RivalOld.New(own, rival)
 	default:
-		return fmt.Sprintf("this host is in the recovered cluster %s, and cluster %s, from another recovery, has a leader too; "+
-			"choose one of them, and stop all agents of the other: %s", own, rival, rivalSteps)
+		return finding.RivalOther.New(own, rival)
 	}
 }
 

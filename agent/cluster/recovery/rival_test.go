@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -69,11 +70,11 @@ func TestRivalsAndTheirSides(t *testing.T) {
 		}
 		r.known = nil // like an agent that only hears of the rival, from a leader of the previous release
 		r.HearRival(rival)
-		if got := r.RivalProblem(); got != "" {
+		if got := finding.Sentence(r.RivalProblem()); got != "" {
 			t.Errorf("without a leader, an agent of %s says %q, want nothing", c.own, got)
 		}
 		r.cfg.Reached = func() bool { return true }
-		if got := r.RivalProblem(); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+		if got := finding.Sentence(r.RivalProblem()); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("beside %q, an agent of %s says %q, want %q", c.others, c.own, got, c.want)
 		}
 	}

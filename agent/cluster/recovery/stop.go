@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -56,7 +57,7 @@ func (r *Recovery) Obey(ctx context.Context) error {
 	unsaved := false   // the last save has failed
 	for {
 		if child := r.stoppedBy(); child != "" && r.cfg.Raft.Node() != nil {
-			r.cfg.Log.Error(replacedHeadline, key.Cluster, child, "advice", r.replacedAdvice(child))
+			r.cfg.Log.Error("a recovery has replaced this cluster", key.Cluster, child, "advice", finding.Sentence(r.replacedBy(child)))
 			suspended = true
 			r.withheld.Store(true)
 			if err := r.cfg.Raft.Stop(); err != nil {

@@ -19,8 +19,7 @@ func (s *Server) Members() *linkpb.MembersAnswer {
 	}
 	out := l.members()
 	l.manager.Describe(out)
-	out.Outlook = append(out.Outlook, s.preferenceOutlook(l, out)...)
-	out.Outlook = append(out.Outlook, l.KeptOutlook()...)
+	out.Add(s.preferenceOutlook(l, out), l.KeptOutlook())
 	return out
 }
 

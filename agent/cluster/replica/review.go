@@ -3,13 +3,13 @@ package replica
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/succession"
 	"github.com/raftlock/raftlock/agent/cluster/vitals"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/internal/shell"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -65,7 +65,7 @@ func (s *Server) awaitReports(ctx context.Context, l *leading) {
 
 // preferenceOutlook says why a voter with --prefer-leader does not lead. It returns nil if there is
 // none, or if this leader has the setting too.
-func (s *Server) preferenceOutlook(l *leading, members *linkpb.MembersAnswer) []string {
+func (s *Server) preferenceOutlook(l *leading, members *linkpb.MembersAnswer) *finding.Finding {
 	self, others := l.voters(members)
 	preferred := slices.DeleteFunc(others, func(v succession.Voter) bool { return !v.Preferred || v.Leaving || v.Silent && v.Unlinked })
 	if len(preferred) == 0 || self.Preferred {
@@ -73,11 +73,13 @@ func (s *Server) preferenceOutlook(l *leading, members *linkpb.MembersAnswer) []
 	}
 	next := slices.MinFunc(preferred, func(a, b succession.Voter) int { return cmp.Compare(a.Wait, b.Wait) })
 	if transferring := len(l.turn) > 0; !transferring && !s.history.Allows(succession.Preference, s.cfg.Clock()) {
-		return []string{"a voter with --prefer-leader does not lead, because a hand-over has failed; run raftlock admin transfer-leader " + shell.Quote(next.Name)}
+		if next.NotCounted != "" { // another hand-over would fail too
+			return finding.PreferredUnfit.New(next.Name, next.NotCounted)
+		}
+		return finding.PreferredFailed.New(shell.Quote(next.Name))
 	}
-	const takesOver = "a voter with --prefer-leader takes over when it has been healthy and reachable for "
 	if wait := next.PreferredAfter(); wait > succession.PreferredAfter {
-		return []string{fmt.Sprintf("%s%d minutes, because it did not lead for long the last time", takesOver, wait/time.Minute)}
+		return finding.PreferredWaitsLonger.New(int(wait / time.Minute))
 	}
-	return []string{takesOver + "a minute"}
+	return finding.PreferredWaits.New()
 }

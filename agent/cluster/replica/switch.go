@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -87,7 +88,7 @@ type Switch struct {
 	// removed is when the current leader began to report this server as removed, or zero if it does
 	// not.
 	removed time.Time
-	problem string // why the server does not run although it should; empty: nothing is wrong
+	problem *finding.Finding // why the server does not run although it should; nil: nothing is wrong
 }
 
 // switched is the part of Server that Switch uses.
@@ -122,9 +123,9 @@ func (w *Switch) Heard(term uint64, a *linkpb.BeatAnswer) {
 	}
 }
 
-// Problem says why the server does not run although the leader wants it to. It is empty if
+// Problem says why the server does not run although the leader wants it to. It is nil if
 // nothing is wrong.
-func (w *Switch) Problem() string {
+func (w *Switch) Problem() *finding.Finding {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.problem
@@ -230,7 +231,7 @@ func (w *Switch) start(ctx context.Context, mark uint32) error {
 func (w *Switch) retry(why error) {
 	w.next = time.Now().Add(w.pause)
 	w.pause = min(2*w.pause, retryAfterMax)
-	w.setProblem("its Raft server cannot start: " + why.Error())
+	w.setProblem(finding.RaftServer.New(why))
 	log := w.cfg.Log.Error
 	if errors.Is(why, errAskLeader) { // it may just be stopping
 		log = w.cfg.Log.Warn
@@ -243,10 +244,10 @@ var errAskLeader = errors.New("ask the leader for the members of Raft")
 // succeeded resets the backoff and clears the reported problem.
 func (w *Switch) succeeded() {
 	w.next, w.pause = time.Time{}, retryAfter
-	w.setProblem("")
+	w.setProblem(nil)
 }
 
-func (w *Switch) setProblem(problem string) {
+func (w *Switch) setProblem(problem *finding.Finding) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.problem = problem

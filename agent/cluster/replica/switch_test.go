@@ -180,13 +180,13 @@ func TestNoServerBesideADuplicate(t *testing.T) {
 	switching(t, d, func(w *Switch, hear func(linkpb.Membership, int)) {
 		hear(member, 100)
 		d.checkDid(t)
-		if !strings.Contains(w.Problem(), "elsewhere") {
-			t.Errorf("the problem is %q", w.Problem())
+		if !strings.Contains(w.Problem().GetText(), "elsewhere") {
+			t.Errorf("the problem is %q", w.Problem().GetText())
 		}
 		d.set(func() { d.duplicate = "" })
 		hear(member, 61)
-		if d.checkDid(t, "join", "start"); w.Problem() != "" {
-			t.Errorf("the problem is %q", w.Problem())
+		if d.checkDid(t, "join", "start"); w.Problem().GetText() != "" {
+			t.Errorf("the problem is %q", w.Problem().GetText())
 		}
 	})
 }
@@ -198,8 +198,8 @@ func TestNoServerThatIsTooOld(t *testing.T) {
 	switching(t, d, func(w *Switch, _ func(linkpb.Membership, int)) {
 		w.Heard(1, &linkpb.BeatAnswer{Membership: member, Mark: command.VersionNewest + 1})
 		time.Sleep(time.Second)
-		if d.checkDid(t); !strings.Contains(w.Problem(), errTooOld.Error()) {
-			t.Errorf("the problem is %q", w.Problem())
+		if d.checkDid(t); !strings.Contains(w.Problem().GetText(), errTooOld.Error()) {
+			t.Errorf("the problem is %q", w.Problem().GetText())
 		}
 	})
 }
@@ -212,13 +212,13 @@ func TestServerThatCannotStartIsTriedAgain(t *testing.T) {
 		hear(member, 3600)
 		n := 0
 		d.set(func() { n = len(d.did) })
-		if n < 60 || n > 70 || !strings.Contains(w.Problem(), "damaged") {
-			t.Errorf("%d attempts in an hour; the problem is %q", n, w.Problem())
+		if n < 60 || n > 70 || !strings.Contains(w.Problem().GetText(), "damaged") {
+			t.Errorf("%d attempts in an hour; the problem is %q", n, w.Problem().GetText())
 		}
 		d.set(func() { d.fails, d.did = nil, nil })
 		hear(member, 61)
-		if d.checkDid(t, "join", "start"); w.Problem() != "" {
-			t.Errorf("the problem is %q", w.Problem())
+		if d.checkDid(t, "join", "start"); w.Problem().GetText() != "" {
+			t.Errorf("the problem is %q", w.Problem().GetText())
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/raftlock/raftlock/agent/cluster/leader"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -16,7 +17,7 @@ type description struct {
 	once    sync.Once
 	members []Server
 	later   []Server // the voters after all planned changes
-	outlook []string
+	outlook finding.List
 	others  []*linkpb.RaftServer
 }
 
@@ -37,12 +38,8 @@ func (mgr *Manager) Describe(to *linkpb.MembersAnswer) {
 	mgr.mu.Unlock()
 	d := s.described()
 	to.Version, to.VersionPossible, to.Voters = s.version, s.possible, uint32(s.Voters)
-	to.Outlook = slices.Clone(d.outlook)
-	for _, line := range []string{s.remark, failed} {
-		if line != "" {
-			to.Outlook = append(to.Outlook, line)
-		}
-	}
+	to.Add(d.outlook...)
+	to.Add(s.remark, failed)
 	to.Others = d.others
 	known, members := d.members, make(map[string]bool)
 	for _, m := range to.Servers {
@@ -62,7 +59,8 @@ func (mgr *Manager) Describe(to *linkpb.MembersAnswer) {
 			}
 		}
 	}
-	to.Warnings = machineWarnings(to)
+	to.Add(machineWarnings(to)...)
+	to.Add(s.slowFailover(d.members))
 }
 
 // others describes the connected agents that are not members.

@@ -3,20 +3,21 @@ package roles
 import (
 	"fmt"
 	"time"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 // noticed is how long a server is away before Outlook mentions it.
 const noticed = 10 * time.Second
 
-// Outlook returns readable sentences about the coming changes of voters, and what blocks them.
-func Outlook(s Situation) []string {
+// Outlook returns the coming changes of voters, what blocks them, and the risks that remain afterwards.
+func Outlook(s Situation) (found finding.List) {
 	s = s.sorted()
 	for i := range s.Servers {
 		if v := &s.Servers[i]; v.Away < noticed {
 			v.Away = 0
 		}
 	}
-	var lines []string
 	later := s.future().with(Voter)
 	newcomers := filter(s.Servers, func(v Server) bool { return v.Role != Voter && has(later, v) })
 	for _, v := range s.with(Voter) {
@@ -24,31 +25,36 @@ func Outlook(s Situation) []string {
 		switch {
 		case stays && v.Away == 0 && !v.hasToGo():
 		case stays && s.ReplaceAfter == 0 && !v.hasToGo():
-			lines = append(lines, s.because(v)+", and is not replaced: --replace-after is off")
+			found.Add(finding.ReplaceOff.New(v.Name, s.state(v)))
 		case !stays && len(newcomers) > 0:
-			lines = append(lines, s.because(v)+"; "+newcomers[0].Name+" takes its place"+s.when(v, newcomers[0]))
+			found.Add(finding.VoterReplaced.New(v.Name, s.state(v), newcomers[0].Name, s.when(v, newcomers[0])))
 			newcomers = newcomers[1:]
 		case !stays && len(later) == s.Voters:
-			lines = append(lines, v.Name+" loses its vote: "+s.wanted())
+			found.Add(finding.LosesVote.New(v.Name, s.wanted()))
 		case v.hasToGo() || s.gone(v):
-			lines = append(lines, s.because(v)+", and no other agent can take its place: start another one")
+			found.Add(finding.NoSuccessor.New(v.Name, s.state(v)))
 		default:
-			lines = append(lines, s.because(v)+", and no other agent could take its place")
+			found.Add(finding.VoterStays.New(v.Name, s.state(v)))
 		}
 	}
 	for _, v := range newcomers {
-		lines = append(lines, v.Name+" becomes a voter"+s.when(v, v))
+		found.Add(finding.BecomesVoter.New(v.Name, s.when(v, v)))
 	}
 	agents := count(s.Servers, func(v Server) bool { return v.Role == Voter || v.usable() })
 	switch zone, voters := largestZone(later); {
 	case agents == 2 && s.Voters > 2:
-		lines = append(lines, "two hosts tolerate no failure: a small third one would help")
+		found.Add(finding.TwoHosts.New())
 	case agents < s.Voters:
-		lines = append(lines, fmt.Sprintf("there are agents for %d of %d voters: start more, or lower the number with raftlock admin voters", agents, s.Voters))
-	case voters < len(later) && len(later)-voters < majority(len(later)):
-		lines = append(lines, "the cluster stops if zone "+zone+" fails: an agent in a new zone would help")
+		found.Add(finding.TooFewAgents.New(agents, s.Voters))
+	case voters > 1 && voters < len(later) && len(later)-voters < majority(len(later)):
+		found.Add(finding.CriticalZone.New(zone))
+	case s.Voters > 1 || len(later) != 1 || len(found) > 0: // a change of voters must end first
+	case agents == 2:
+		found.Add(finding.OneVoterOfTwo.New(later[0].Name))
+	case agents > 2:
+		found.Add(finding.OneVoter.New(later[0].Name))
 	}
-	return lines
+	return found
 }
 
 // future simulates all further steps and returns the result. It assumes that the expected servers
@@ -105,25 +111,28 @@ func (s Situation) wanted() string {
 	return fmt.Sprintf("the target is %d voters", s.Voters)
 }
 
-// because says why the server will be replaced or removed. A leader counts all times from its election at most.
-func (s Situation) because(v Server) string {
+// because says why the server will be replaced or removed.
+func (s Situation) because(v Server) string { return v.Name + " " + s.state(v) }
+
+// state is because without the server's name. A leader counts all times from its election at most.
+func (s Situation) state(v Server) string {
 	switch {
 	case v.Lost:
-		return v.Name + " is permanently lost"
+		return "is permanently lost"
 	case v.Leaving:
-		return v.Name + " is being drained"
+		return "is being drained"
 	case v.Forwarder:
-		return v.Name + " may not vote any more (--role forwarder)"
+		return "may not vote any more (--role forwarder)"
 	case v.Away > 0 && v.Relayed:
-		return v.Name + " has had no direct path to the leader for at least " + rough(v.Away)
+		return "has had no direct path to the leader for at least " + rough(v.Away)
 	case v.Away > 0:
-		return v.Name + " has been gone for at least " + rough(v.Away)
+		return "has been gone for at least " + rough(v.Away)
 	case v.Role == Standby || v.Awaited >= restart:
-		return v.Name + " has not caught up for at least " + rough(max(v.Behind, v.Awaited))
+		return "has not caught up for at least " + rough(max(v.Behind, v.Awaited))
 	case len(s.with(Voter)) > s.Voters:
-		return s.wanted()
+		return "is not needed, because " + s.wanted()
 	}
-	return v.Name + " is in a zone with too many voters"
+	return "is in a zone with too many voters"
 }
 
 // when returns a phrase such as " in 5m" for when newcomer replaces v.

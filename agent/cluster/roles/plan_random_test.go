@@ -156,7 +156,7 @@ func (w *world) checkOthers() {
 	if standbys > standbysReady || standbys < standbysReady && left > 0 {
 		w.failf("there are %d standbys, and %d other agents", standbys, left)
 	}
-	if lines := strings.Join(Outlook(w.situation()), "; "); strings.Contains(lines, "takes") || strings.Contains(lines, "becomes") {
+	if lines := strings.Join(Outlook(w.situation()).Sentences(), "; "); strings.Contains(lines, "takes") || strings.Contains(lines, "becomes") {
 		w.failf("nothing is going to change, but Outlook says: %s", lines)
 	}
 }

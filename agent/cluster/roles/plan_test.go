@@ -170,6 +170,7 @@ func parse(t *testing.T, cluster string, voters int) Situation {
 }
 
 func TestOutlook(t *testing.T) {
+	const alone = "the cluster stops if n1 fails: it is to have 1 voter, and a standby cannot take over without a majority; "
 	for _, c := range []struct {
 		cluster string
 		voters  int
@@ -182,22 +183,26 @@ func TestOutlook(t *testing.T) {
 		{"n1 n2 n3(away 12m) / / n6(behind)", 3, []string{"n3 has been gone for at least 12m; n6 takes its place when it has caught up"}},
 		{"n1 n2 n3(away 10s, awaited 5s) / n6(away 20s, running)", 3, []string{"n3 has been gone for at least 10s; n6 takes its place"}},
 		{"n1 n2 n3(away 40s)", 3, []string{"n3 has been gone for at least 40s, and no other agent could take its place"}},
-		{"n1 n2 n3(away 10m)", 3, []string{"n3 has been gone for at least 10m, and no other agent can take its place: start another one"}},
+		{"n1 n2 n3(away 10m)", 3, []string{"n3 has been gone for at least 10m, and no other agent can take its place; start another one"}},
 		{"n1 n2 n3(lost, away 5s) / n4", 3, []string{"n3 is permanently lost; n4 takes its place"}},
 		{"n1 n2(leaving) n3 / n4", 3, []string{"n2 is being drained; n4 takes its place"}},
 		{"n1 n2(forwarder) n3 / n4", 3, []string{"n2 may not vote any more (--role forwarder); n4 takes its place"}},
-		{"n1 n2(leaving) n3", 3, []string{"n2 is being drained, and no other agent can take its place: start another one"}},
+		{"n1 n2(leaving) n3", 3, []string{"n2 is being drained, and no other agent can take its place; start another one"}},
 		{"n1 n2 n3", 1, []string{"n2 loses its vote: the target is 1 voter", "n3 loses its vote: the target is 1 voter"}},
 		{"n1 / n2 / n3(behind)", 3, []string{"n2 becomes a voter", "n3 becomes a voter when it has caught up"}},
-		{"n1 / n2", 3, []string{"two hosts tolerate no failure: a small third one would help"}},
-		{"n1 n2", 3, []string{"two hosts tolerate no failure: a small third one would help"}},
-		{"n1 n2 n3 / n4", 5, []string{"there are agents for 4 of 5 voters: start more, or lower the number with raftlock admin voters"}},
+		{"n1 / n2", 3, []string{"two hosts tolerate no failure; a small third one would help, but not one with --role forwarder"}},
+		{"n1 n2", 3, []string{"two hosts tolerate no failure; a small third one would help, but not one with --role forwarder"}},
+		{"n1 n2 n3 / n4", 5, []string{"there are agents for 4 of 5 voters; start more without --role forwarder, or lower the number with raftlock admin voters"}},
 		{"n1@a n2@a n3@b / n4@c", 3, []string{"n2 is in a zone with too many voters; n4 takes its place"}},
-		{"n1@a n2@a n3@b", 3, []string{"the cluster stops if zone a fails: an agent in a new zone would help"}},
+		{"n1@a n2@a n3@b", 3, []string{"the cluster stops if zone a fails; an agent in a new zone would help"}},
 		{"n1@a n2@a n3@a", 3, nil},
+		{"n1", 1, nil},
+		{"n1 / n2 n3", 1, []string{alone + "run raftlock admin voters 3"}},
+		{"n1 / n2", 1, []string{alone + "add a third host, and run raftlock admin voters 3"}},
+		{"n1 / n2 n3(away 20s)", 1, []string{alone + "add a third host, and run raftlock admin voters 3"}},
 	} {
 		t.Run(c.cluster, func(t *testing.T) {
-			if lines := Outlook(parse(t, c.cluster, c.voters)); !slices.Equal(lines, c.lines) {
+			if lines := Outlook(parse(t, c.cluster, c.voters)).Sentences(); !slices.Equal(lines, c.lines) {
 				t.Errorf("got %q, want %q", lines, c.lines)
 			}
 		})

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/filewatch"
 	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -132,8 +133,8 @@ func (r *Registry) Load(text string) error {
 		g.revoke()
 	}
 	r.cfg.Log.Info("read the tenants file", "tenants", len(f.tenants), "hash", r.Digest())
-	if warning := r.Warning(); warning != "" {
-		r.cfg.Log.Warn("possible mistake in the tenants file", "reason", warning)
+	if warning := r.Warning(); warning != nil {
+		r.cfg.Log.Warn("possible mistake in the tenants file", "reason", warning.Text)
 	}
 	return nil
 }
@@ -159,16 +160,16 @@ func (r *Registry) Digest() string {
 	return r.digest
 }
 
-// Warning says what is probably wrong with the loaded file, or returns "".
-func (r *Registry) Warning() string {
+// Warning says what is probably wrong with the loaded file, or returns nil.
+func (r *Registry) Warning() *Problem {
 	var sum int64
 	for _, t := range r.Tenants() {
 		sum += t.Quotas.Memory
 	}
 	if r.cfg.Memory == 0 || sum <= r.cfg.Memory {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("the tenants' memory quotas add up to %s, but the agent has only %s", typed.Size(sum), typed.Size(r.cfg.Memory))
+	return NewProblem(finding.TenantsQuotas.New(typed.Size(sum), typed.Size(r.cfg.Memory)))
 }
 
 // Admit checks a token. Until stop is called, end is called in a goroutine of its own when the token

@@ -29,7 +29,7 @@ func TestAFloodLosesOnlyItsOwnEventsAndIsReported(t *testing.T) {
 		l.Record(Event{What: OfTenant + "grant", Tenant: "bank"})
 		l.Record(Event{What: Took})
 		synctest.Wait()
-		if got := l.Trouble(); !strings.Contains(got, "cannot be written") {
+		if got := l.Trouble().GetText(); !strings.Contains(got, "cannot be written") {
 			t.Errorf("with a full disk, the trouble is %q", got)
 		}
 
@@ -46,11 +46,11 @@ func TestAFloodLosesOnlyItsOwnEventsAndIsReported(t *testing.T) {
 		if written["bank"] != 1 || written[""] != 1 || written["shop"]+dropped["shop"] != flood {
 			t.Errorf("written: %v; dropped: %v", written, dropped)
 		}
-		if got := l.Trouble(); !strings.Contains(got, fmt.Sprintf("has lost %d events", dropped["shop"])) {
+		if got := l.Trouble().GetText(); !strings.Contains(got, fmt.Sprintf("has lost %d events", dropped["shop"])) {
 			t.Errorf("after %d were dropped, the trouble is %q", dropped["shop"], got)
 		}
 		time.Sleep(lossReportedFor)
-		if got := l.Trouble(); got != "" {
+		if got := l.Trouble().GetText(); got != "" {
 			t.Errorf("long after, the trouble is %q", got)
 		}
 	})

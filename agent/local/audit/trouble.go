@@ -1,27 +1,29 @@
 package audit
 
 import (
-	"fmt"
+	"strconv"
 	"time"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 // lossReportedFor is long enough for an alert to fire.
 const lossReportedFor = 15 * time.Minute
 
-// Trouble says that the file cannot be written, or that events were lost recently. Otherwise it returns "".
-func (l *Log) Trouble() string {
+// Trouble says that the file cannot be written, or that events were lost recently. Otherwise it returns nil.
+func (l *Log) Trouble() *finding.Finding {
 	if l == nil {
-		return ""
+		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case l.failure != nil:
-		return fmt.Sprintf("the audit log cannot be written, and has lost %d events so far: %v", l.lost, l.failure)
+		return finding.TenantsAudit.New(l.lost, l.failure)
 	case time.Since(l.lostAt) < lossReportedFor:
-		return fmt.Sprintf("the audit log has lost %d events since the agent started: its lines %q say whose, and when", l.lost, Dropped)
+		return finding.TenantsAuditLost.New(l.lost, strconv.Quote(Dropped))
 	}
-	return ""
+	return nil
 }
 
 // countLost counts an event that has found no room. The caller holds mu.

@@ -2,7 +2,6 @@ package service
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/session"
+	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -46,7 +46,7 @@ func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainRespo
 	_, refuses := sessions.Draining()
 	out.WaitsForTurn = !refuses
 	if free && d.awaitsResumes(ctx) {
-		free, out.Outlook = false, append(out.Outlook, "this agent has just started, and holders may still reconnect")
+		free, out.Outlook = false, append(out.Outlook, finding.DrainJustStarted.Text)
 	}
 	spared := sessions.PlainSpared()
 	held := d.heldHere(ctx)
@@ -60,7 +60,7 @@ func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainRespo
 		out.Held = append(out.Held, h.LocalHold)
 	}
 	if out.Cancelled = !sessions.Leaving(); out.Cancelled {
-		out.WaitsForTurn, out.Outlook = false, []string{"the drain was cancelled"}
+		out.WaitsForTurn, out.Outlook = false, []string{finding.DrainCancelled.Text}
 		return out, nil
 	}
 	if out.Ready = free && len(held) == 0 && sessions.MayStop(spared); out.Ready {
@@ -258,7 +258,7 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 	}
 	leaderID, leader, _, linked := d.s.a.LeaderLink()
 	if !linked {
-		out.Outlook = []string{"no leader is reachable, so it is not known whether this agent can be stopped safely"}
+		out.Outlook = []string{finding.DrainNoLeader.Text}
 		return false, turnUnknown
 	}
 	m := d.s.a.Members(ctx, leader)
@@ -270,21 +270,21 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 	}
 	voters, others := len(voting), 0 // others: voters that go on without this agent
 	counted := 0                     // those of them that could also elect a leader
-	var lacking []string             // why other voters that answer are not among them
+	var lacking finding.List         // why other voters that answer are not among them
 	for _, s := range voting {
 		switch {
 		case s == self || s.Silent:
 		case s.Leaving && s.LeavingSinceNanos < self.GetLeavingSinceNanos():
 			// Count a voter with an earlier drain as gone: it may already have been cleared to
 			// stop.
-			lacking = append(lacking, s.Name+" is being drained too, and started first: wait until it is back")
+			lacking.Add(finding.DrainSecond.New(s.Name))
 		case s.Counts():
 			others++
 			counted++
 		case !out.Leads && s.CoversFor(self):
 			others++
 		default:
-			lacking = append(lacking, s.Name+" does not count: "+s.WhyNotCounted())
+			lacking.Add(finding.DrainNotCounted.New(s.Name, s.WhyNotCounted()))
 		}
 	}
 	out.Votes = self != nil
@@ -294,13 +294,13 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 	}
 	var shrink []string
 	if others > 0 && others < majority && int(m.GetVoters()) >= voters {
-		shrink = []string{"to shrink the cluster for good, lower its number of voters with raftlock admin voters"}
+		shrink = []string{finding.DrainShrinks.Text}
 	}
 	switch {
 	case self == nil:
 		return true, turnOfThis
 	case m.Version == 0:
-		out.Outlook = []string{"the leader does not answer"}
+		out.Outlook = []string{finding.DrainNoAnswer.Text}
 		return false, turnUnknown
 	case !self.Leaving:
 		out.Outlook = m.Outlook
@@ -309,16 +309,13 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 		out.Outlook = slices.Concat(m.Outlook, shrink)
 		return false, turn // the leader is still replacing this voter
 	case voters == 1 && len(m.Servers)+len(m.Others) == 1:
-		out.Outlook = []string{"this is the only agent: while it is stopped, there are no locks"}
+		out.Outlook = []string{finding.DrainOnlyAgent.Text}
 		return true, turn
 	case others < majority:
-		out.Outlook = slices.Concat([]string{
-			fmt.Sprintf("without this agent, %d of %d voters are left, which is not a majority: no lock could be granted or renewed", others, voters),
-		}, lacking, m.Outlook, shrink)
+		out.Outlook = slices.Concat([]string{finding.DrainWaits.New(others, voters).Text}, lacking.Sentences(), m.Outlook, shrink)
 		return false, turn
 	default:
-		out.Outlook = []string{fmt.Sprintf("no other agent can take over its vote; while it is stopped, %d of %d voters are left, and %d more may fail",
-			others, voters, max(counted-majority, 0))}
+		out.Outlook = []string{finding.DrainKeepsVote.New(others, voters, max(counted-majority, 0)).Text}
 		since, _ := d.s.a.Sessions().Draining()
 		return !out.Leads || since > handOverTimeout, turn
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/agent/local/session"
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 // waitersNamedMax is how many waiters an answer to Drain names.
@@ -32,5 +33,5 @@ func describeWaiters(sessions []session.Waiter, callers []plain.Waiter) []string
 	if more := len(lines) - waitersNamedMax; more > 0 {
 		lines = append(lines[:waitersNamedMax], fmt.Sprintf("  and %d more", more))
 	}
-	return slices.Insert(lines, 0, "these waiters can still get their lock, so stop them before you stop the host:")
+	return slices.Insert(lines, 0, finding.DrainWaiters.Text)
 }

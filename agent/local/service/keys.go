@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/internal/errortext"
 )
 
 // Security describes this agent's keys and certificate, for Status.
@@ -45,13 +45,13 @@ func addKeys(to *api.StatusResponse, s Security, seen []Seen) {
 	}
 	// Before the agent has a cluster, the status field Doing already names these join targets.
 	if n := len(s.ForeignTargets); n > 0 && to.ClusterId != "" {
-		step := errortext.ForeignTarget + s.ForeignTargets[0]
+		target := s.ForeignTargets[0]
 		if n > 1 {
-			step += fmt.Sprintf(" (and %d more)", n-1)
+			target += fmt.Sprintf(" (and %d more)", n-1)
 		}
-		to.Outlook = append(to.Outlook, step)
+		to.Findings = append(to.Findings, finding.ForeignTarget.New(target))
 	}
-	to.Outlook = slices.Concat(to.Outlook, nextKeySteps(s, withUnseen(seen, to.Nodes), to.HasQuorum))
+	to.Findings = slices.Concat(to.Findings, nextKeySteps(s, withUnseen(seen, to.Nodes), to.HasQuorum))
 }
 
 // withUnseen adds the members that gossip does not know, such as those that stopped before this agent started.
@@ -66,14 +66,13 @@ func withUnseen(seen []Seen, nodes []*api.Node) []Seen {
 }
 
 // nextKeySteps says what an operator can do next to replace a key, to turn off plaintext, or to
-// renew a certificate. Each element is a sentence.
-func nextKeySteps(s Security, seen []Seen, hasQuorum bool) (steps []string) {
-	if s.Renew {
-		verb := "expires"
-		if s.Expired {
-			verb = "expired"
-		}
-		steps = append(steps, fmt.Sprintf("this agent's certificate %s at %s: renew it", verb, s.Expires.UTC().Format(time.DateTime+" MST")))
+// renew a certificate.
+func nextKeySteps(s Security, seen []Seen, hasQuorum bool) (steps finding.List) {
+	switch at := s.Expires.UTC().Format(time.DateTime + " MST"); {
+	case s.Expired:
+		steps.Add(finding.CertificateExpired.New(at))
+	case s.Renew:
+		steps.Add(finding.CertificateExpires.New(at))
 	}
 	newest := newestKey(s.Keys, seen)
 	if newest == "" {
@@ -81,23 +80,19 @@ func nextKeySteps(s Security, seen []Seen, hasQuorum bool) (steps []string) {
 	}
 	living := slices.DeleteFunc(slices.Clone(seen), func(a Seen) bool { return !a.Alive })
 	if missing := without(newest, living); len(missing) > 0 {
-		step := fmt.Sprintf("%s is missing on %s: copy the key file there", newest, some(names(missing)))
 		if slices.ContainsFunc(missing, func(a Seen) bool { return len(a.Keys) == 0 }) {
-			step += ", and start the agent with --key-file" // the agent has no key file yet
+			return append(steps, finding.KeyFileMissing.New(newest, some(names(missing))))
 		}
-		return append(steps, step)
+		return append(steps, finding.KeyMissing.New(newest, some(names(missing))))
 	}
 	if !hasQuorum { // the rest of the cluster may be running without the newest key
 		return steps
 	}
-	// Warn about unreachable agents without the newest key: they would return with the old key
-	// file.
-	last := ""
-	if away := without(newest, seen); len(away) > 0 {
-		last = fmt.Sprintf("; first copy the key file to %s, which does not answer", some(names(away)))
-	}
-	if s.Plaintext {
-		steps = append(steps, fmt.Sprintf("%s %s: plaintext can be ended with --require-key%s", allHave(len(living)), newest, last))
+	away := some(names(without(newest, seen))) // they would return with the old key file
+	if s.Plaintext && away == "" {
+		steps.Add(finding.PlaintextEnds.New(allHave(len(living)), newest))
+	} else if s.Plaintext {
+		steps.Add(finding.PlaintextEndsLater.New(allHave(len(living)), newest, away))
 	}
 	var old []string
 	for _, a := range living {
@@ -107,10 +102,10 @@ func nextKeySteps(s Security, seen []Seen, hasQuorum bool) (steps []string) {
 			}
 		}
 	}
-	if len(old) > 0 {
-		// Gossip forgets an agent that has stopped cleanly, so last cannot name every host.
-		steps = append(steps, fmt.Sprintf("%s %s, which stopped hosts need too: the line of %s can be taken out%s",
-			allHave(len(living)), newest, strings.Join(old, " and "), last))
+	if len(old) > 0 && away == "" {
+		steps.Add(finding.OldKey.New(allHave(len(living)), newest, strings.Join(old, " and ")))
+	} else if len(old) > 0 {
+		steps.Add(finding.OldKeyLater.New(allHave(len(living)), newest, strings.Join(old, " and "), away))
 	}
 	return steps
 }

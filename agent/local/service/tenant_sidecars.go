@@ -37,13 +37,3 @@ func tenants(uses []*linkpb.TenantUse) (out []*api.Tenant) {
 	}
 	return out
 }
-
-// firstFault returns the text of the first problem that is a fault, or "".
-func firstFault(problems []*linkpb.TenantProblem) string {
-	for _, p := range problems {
-		if p.Fault {
-			return p.Text
-		}
-	}
-	return ""
-}
