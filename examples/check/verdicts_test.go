@@ -152,7 +152,7 @@ func TestTables(t *testing.T) {
 		u.sql("CREATE TRIGGER fenced BEFORE INSERT OR UPDATE OR DELETE ON reports FOR EACH ROW EXECUTE FUNCTION raftlock_required('" + u.lock + "')")
 		u.check(work("sleep 9; WORK=5 PGOPTIONS='-c lock_timeout=2s -c statement_timeout=2s' "+app("fenced")), ok, "from 0 to 2")
 		u.check(work(app("correct")), broken, "has no fence")
-		if got := u.sql("SELECT tgname FROM pg_trigger"); got != "fenced" {
+		if got := u.sql("SELECT tgname FROM pg_trigger WHERE tgrelid = 'reports'::regclass"); got != "fenced" {
 			t.Errorf("got the triggers %q, want fenced", got)
 		}
 	})
