@@ -201,6 +201,9 @@ suspend fun mutexRefusesOtherCoroutines() {
   expect("coroutines that do not suspend", admitted { mutex.withLock { mutex.withLock { mutex.token() } } }, 5)
   expect("nested calls of executeLocked", admitted { executeLocked { executeLocked { isFree("late") } } }, 5)
   expect("coroutines that nest after a suspension", admitted { mutex.lock(); delay(20); mutex.withLock {}; mutex.unlock() }, 1)
+  suspend fun nest() { mutex.lock(); delay(20); mutex.withLock {}; mutex.unlock() }
+  expect("coroutines that nest in a function, after a suspension", admitted { nest() }, 1)
+  expect("coroutines that were suspended before they lock", admitted { if (it > 0) yield(); hold() }, 1)
   expect("the lock is free", isFree("mutex"), true)
 }
 

@@ -53,18 +53,39 @@ final class CoroutineCall {
    * further, and no function that it had called can be suspended with the lock.
    */
   boolean continues(CoroutineCall earlier) {
-    for (int i = 0; i < Math.min(frames.size(), earlier.frames.size()); i++) {
-      StackFrame now = frames.get(i);
-      StackFrame then = earlier.frames.get(i);
-      if (now.getDeclaringClass() != then.getDeclaringClass()
-          || !now.getMethodName().equals(then.getMethodName())) {
-        return false;
-      } else if (now.getByteCodeIndex() != then.getByteCodeIndex()) {
-        return now.getByteCodeIndex() > then.getByteCodeIndex()
-            && earlier.frames.stream().skip(i + 1).noneMatch(CoroutineCall::canSuspend);
+    // After a suspension, the stack begins at the suspended lambda, or one frame before the
+    // suspended function. Their callers are missing.
+    for (int first = 0; first < Math.min(2, frames.size()); first++) {
+      for (int i = 0; i < earlier.frames.size(); i++) {
+        if (inOneFunction(frames.get(first), earlier.frames.get(i))) {
+          return hasGotFurther(from(first), earlier.from(i));
+        }
       }
     }
     return false;
+  }
+
+  private List<StackFrame> from(int first) {
+    return frames.subList(first, frames.size());
+  }
+
+  private static boolean hasGotFurther(List<StackFrame> later, List<StackFrame> earlier) {
+    for (int i = 0; i < Math.min(later.size(), earlier.size()); i++) {
+      StackFrame now = later.get(i);
+      StackFrame then = earlier.get(i);
+      if (!inOneFunction(now, then)) {
+        return false;
+      } else if (now.getByteCodeIndex() != then.getByteCodeIndex()) {
+        return now.getByteCodeIndex() > then.getByteCodeIndex()
+            && earlier.stream().skip(i + 1).noneMatch(CoroutineCall::canSuspend);
+      }
+    }
+    return false;
+  }
+
+  private static boolean inOneFunction(StackFrame a, StackFrame b) {
+    return a.getDeclaringClass() == b.getDeclaringClass()
+        && a.getMethodName().equals(b.getMethodName());
   }
 
   private static boolean canSuspend(StackFrame frame) {
