@@ -32,7 +32,7 @@ class LockOptionsTest {
   }
 
   @Test
-  void tinyRestOfAPeriodDoesNotSkipAJob() throws Exception {
+  void tinyRestOfThePeriodSkipsNoJob() throws Exception {
     LockOptions options = new LockOptions().holdAtLeast(Duration.ofNanos(300));
     client.tryLock("rest", options).orElseThrow().close();
   }
