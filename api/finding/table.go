@@ -35,7 +35,7 @@ var (
 	RivalDisowned = Rival.or("more than one cluster grants locks: this host is in the cluster {own}, which an administrator has kept, "+
 		"and the disowned cluster {other} has a leader again", "stop all agents of the disowned cluster: see {manual}")
 	RecoveryWait = row(Row{
-		Code: "recovery_wait", Severity: Problem, Symptom: true, Manual: "docs/recover.md#1-run-the-recovery",
+		Code: "recovery_wait", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/recover.md#1-run-the-recovery",
 		Text: "waits until the last lease of the cluster that was given up has ended",
 	})
 	RecoveryUnderWay = RecoveryWait.or("a recovery is under way: it waits until the last lease of the lost cluster has ended", "")
@@ -147,7 +147,7 @@ const (
 var (
 	ForeignTarget = row(Row{
 		Code: "foreign_target", Severity: Outlook, Manual: "docs/operate.md#keys-and-certificates",
-		Text: "no connection to {target and error}",
+		Text: "no connection to {target and error}", // the CLI of 0.15.0 searches for the first words
 	})
 	OnDetour = row(Row{
 		Code: "on_detour", Severity: Outlook, Manual: "docs/repair.md#a-host-is-cut-off",

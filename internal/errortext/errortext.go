@@ -49,11 +49,6 @@ func (t Text) AfterRetry() string {
 	return t.String()
 }
 
-// ForeignTarget begins the line of the status about a join target or voter that fails authentication. The CLI
-// decides by it whether a key is "on all agents", and whether to suggest starting voters.
-// The previous release's agents and CLI use these words, so they must stay.
-const ForeignTarget = "no connection to "
-
 // Drained is the problem of a request that an agent refuses during a drain. Its reason is QUEUE_FULL, so clients
 // look for these words to leave "queue full" out of their message. The previous release uses them, so they
 // must stay.
