@@ -45,6 +45,9 @@ func (i *Instruments) HTTP(mux http.Handler) http.Handler {
 		seen := &statusWriter{ResponseWriter: w, status: http.StatusOK}
 		mux.ServeHTTP(seen, r)
 		i.Called(r.Context(), routeOf(r), strconv.Itoa(seen.status), time.Since(begin))
+		if seen.reason != "" {
+			i.Refused(routeOf(r), seen.reason)
+		}
 	})
 }
 
@@ -57,7 +60,11 @@ type statusWriter struct {
 	http.ResponseWriter
 	status int
 	wrote  bool
+	reason string
 }
+
+// Refused is how a handler tells the reason for which it refuses the request.
+func (w *statusWriter) Refused(reason string) { w.reason = reason }
 
 func (w *statusWriter) WriteHeader(status int) {
 	if !w.wrote && status >= http.StatusOK { // 1xx responses are not final

@@ -8,6 +8,8 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+
+	"github.com/raftlock/raftlock/telemetry/measure"
 )
 
 // Instruments has the metrics of one agent. All methods may be called on nil, from any
@@ -22,10 +24,11 @@ type Instruments struct {
 	acquire, wait, hold labelledHistogram
 	renew, commit       metric.Float64Histogram
 
-	rpcs    metric.Int64Counter
-	rpcTook metric.Float64Histogram
-	calls   calls
-	hour    lastHour
+	rpcs     metric.Int64Counter
+	refusals metric.Int64Counter
+	rpcTook  metric.Float64Histogram
+	calls    calls
+	hour     lastHour
 
 	state       stateGauges
 	certificate certificateGauge
@@ -46,6 +49,7 @@ func newInstruments(m metric.Meter, patterns []Pattern) (*Instruments, error) {
 		renew:    b.histogram(renewSeconds, quickBounds),
 		commit:   b.histogram(commitSeconds, quickBounds),
 		rpcs:     b.counter(rpcTotal),
+		refusals: b.counter(refusalsTotal),
 		rpcTook:  b.histogram(rpcSeconds, quickBounds),
 	}
 	i.renewals.Add(noCall, 0) // export the counter as 0 before the first renewal
@@ -145,20 +149,21 @@ func (i *Instruments) Called(ctx context.Context, rpc, code string, took time.Du
 func (i *Instruments) Answered(request, reason string, took time.Duration) {
 	switch request {
 	case "acquire":
-		i.Called(noCall, sessionAcquire, reason, took)
+		i.Called(noCall, measure.SessionAcquire, reason, took)
 	case "release":
-		i.Called(noCall, sessionRelease, reason, took)
+		i.Called(noCall, measure.SessionRelease, reason, took)
 	case "set_ttl":
-		i.Called(noCall, sessionSetTTL, reason, took)
+		i.Called(noCall, measure.SessionSetTTL, reason, took)
 	}
 }
 
-// Requests on a session's stream, as they appear in the label rpc.
-const (
-	sessionAcquire = "Session/Acquire"
-	sessionRelease = "Session/Release"
-	sessionSetTTL  = "Session/SetTTL"
-)
+// Refused counts a request that was answered with one of the API's reasons. rpc is as in Called. OK is no
+// refusal, and neither are CANCELLED and RELEASED, with which the caller's own act ends a request.
+func (i *Instruments) Refused(rpc, reason string) {
+	if i != nil && reason != "OK" && reason != "CANCELLED" && reason != "RELEASED" {
+		i.refusals.Add(noCall, 1, metric.WithAttributes(attribute.String("rpc", rpc), attribute.String("reason", reason)))
+	}
+}
 
 // calls caches the metric options for each pair of rpc and code. Both labels have bounded
 // cardinality, so the map is bounded too.

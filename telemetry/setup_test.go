@@ -172,6 +172,7 @@ func something(t *testing.T, i *Instruments) {
 	i.Renewed(3)
 	i.BeatAnswered(time.Millisecond)
 	i.Committed(time.Millisecond)
+	i.Refused(measure.SessionConvert, "HELD")
 	i.Called(t.Context(), "raftlock.v1.RaftLock/Get", codes.OK.String(), time.Millisecond)
 	stop, err := i.Observe(func() State {
 		return State{

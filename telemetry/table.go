@@ -114,6 +114,7 @@ const (
 	clusterInfo    = "raftlock_cluster_info"
 	rpcTotal       = "raftlock_rpc_total"
 	rpcSeconds     = "raftlock_rpc_duration_seconds"
+	refusalsTotal  = "raftlock_refusals_total"
 
 	machineCritical = "raftlock_machine_critical"
 	zoneCritical    = "raftlock_zone_critical"
@@ -224,6 +225,10 @@ var table = []Metric{
 			"A session's stream counts as one call, and so does each request on it (Session/Acquire, Session/Release, Session/SetTTL), with its reason."},
 	{rpcSeconds, Histogram, "s", []Label{{Name: "rpc"}, {Name: "code"}},
 		"Duration of those calls. A session's stream lasts as long as the session uses it."},
+	{refusalsTotal, Counter, "", []Label{{Name: "rpc"}, {Name: "reason"}},
+		"Requests that this agent has refused, at its sockets and over HTTP, with the reason that the caller got. " +
+			"rpc is a gRPC method, an HTTP route, a request on a session's stream (such as Session/Open or Session/Convert), or connection for a client that was not served. " +
+			"A try for a taken lock counts as HELD. A request that its caller gave up does not count."},
 	{certificateExpires, Gauge, "s", nil,
 		"When the certificate of this agent (--tls-cert) or a CA that it needs expires, as a Unix time. Absent if it has none."},
 	{tenantSidecars, Gauge, "", []Label{{Name: "tenant"}},

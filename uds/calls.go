@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -129,16 +130,42 @@ func admit(ctx context.Context) (*meteredCall, error) {
 	return c, grpc.SetSendCompressor(ctx, encoding.Identity)
 }
 
+// refusals is Config.Refused.
+type refusals func(rpc, reason string)
+
+// call counts a gRPC call that ended with err. An error without a reason is UNSPECIFIED, unless the call was given up.
+func (r refusals) call(ctx context.Context, rpc string, err error) {
+	if err == nil {
+		return
+	}
+	st := status.Convert(err)
+	for _, d := range st.Details() {
+		if info, ok := d.(*errdetails.ErrorInfo); ok {
+			r(rpc, info.Reason)
+			return
+		}
+	}
+	gone := ctx.Err() != nil && (st.Code() == codes.Unavailable || st.Code() == codes.Unknown) // a send has failed
+	if !gone && st.Code() != codes.Canceled && st.Code() != codes.DeadlineExceeded {
+		r(rpc, "UNSPECIFIED")
+	}
+}
+
 // meteredServices wraps the unary handlers of each service, to apply the limits before a request is
 // decoded. An interceptor would run only after the decoding.
-type meteredServices struct{ *grpc.Server }
+type meteredServices struct {
+	*grpc.Server
+	refused refusals
+}
 
 // RegisterService implements grpc.ServiceRegistrar.
 func (s meteredServices) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	metered := *desc
 	metered.Methods = slices.Clone(desc.Methods)
 	for i, method := range desc.Methods {
-		metered.Methods[i].Handler = func(srv any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
+		rpc := desc.ServiceName + "/" + method.MethodName
+		metered.Methods[i].Handler = func(srv any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor) (_ any, err error) {
+			defer func() { s.refused.call(ctx, rpc, err) }()
 			c, err := admit(ctx)
 			if err != nil {
 				return nil, err
@@ -151,7 +178,8 @@ func (s meteredServices) RegisterService(desc *grpc.ServiceDesc, impl any) {
 }
 
 // meterStream applies the limits to a streaming call, and counts the memory of its messages.
-func meterStream(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+func (r refusals) meterStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) (err error) {
+	defer func() { r.call(stream.Context(), strings.TrimPrefix(info.FullMethod, "/"), err) }()
 	c, err := admit(stream.Context())
 	if err != nil {
 		return err

@@ -58,6 +58,9 @@ type Config struct {
 	Register func(grpc.ServiceRegistrar)
 	// GRPC are further options of the gRPC server, for example to measure its calls.
 	GRPC []grpc.ServerOption
+	// Refused counts a refusal with the name of the API's reason. rpc is a gRPC method, or "connection" for a
+	// client that is not served. It must not block.
+	Refused func(rpc, reason string)
 	// HTTP handles HTTP/1.1 requests. If it is nil, every request is answered with
 	// status 501.
 	HTTP http.Handler
@@ -108,6 +111,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Memory == nil {
 		c.Memory = limit.NewMemory(limit.MemoryDefault, c.Log)
+	}
+	if c.Refused == nil {
+		c.Refused = func(_, _ string) {}
 	}
 	if c.HTTP == nil {
 		c.HTTP = http.HandlerFunc(notImplemented)

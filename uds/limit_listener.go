@@ -14,10 +14,10 @@ import (
 
 // LimitListener returns a listener that has at most limit connections open. It refuses further clients as
 // the Unix sockets do: with RATE_LIMITED, and a line in the log. Close waits for the goroutines that
-// answer them.
-func LimitListener(l net.Listener, limit int, log *slog.Logger) net.Listener {
+// answer them. refused is as in Config.
+func LimitListener(l net.Listener, limit int, log *slog.Logger, refused func(rpc, reason string)) net.Listener {
 	return &limitListener{
-		Listener: l, log: log, slots: make(chan struct{}, limit),
+		Listener: l, log: log, count: refused, slots: make(chan struct{}, limit),
 		refused: undecided.New(refusalsMax), notServed: rate.Sometimes{Interval: time.Second},
 	}
 }
@@ -25,6 +25,7 @@ func LimitListener(l net.Listener, limit int, log *slog.Logger) net.Listener {
 type limitListener struct {
 	net.Listener
 	log       *slog.Logger
+	count     refusals
 	notServed rate.Sometimes
 	slots     chan struct{} // has an element for each open connection
 
@@ -57,7 +58,7 @@ func (l *limitListener) beginRefusal(n net.Conn) {
 	if l.refused.Add(n) {
 		l.refusing.Go(func() {
 			defer l.refused.Remove(n)
-			refuse(n, why, refusalTimeout)
+			l.count.refuse(n, why, refusalTimeout)
 		})
 	}
 }

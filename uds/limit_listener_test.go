@@ -16,7 +16,7 @@ func TestLimitListenerRefusesAndLogs(t *testing.T) {
 		t.Fatal(err)
 	}
 	var log strings.Builder
-	l := LimitListener(tcp, 1, slog.New(slog.NewTextHandler(&log, nil)))
+	l := LimitListener(tcp, 1, slog.New(slog.NewTextHandler(&log, nil)), func(_, _ string) {})
 	defer l.Close()
 	accepted := make(chan net.Conn, 1)
 	go func() {

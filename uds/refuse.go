@@ -40,7 +40,8 @@ const headerTableBytes = 4096
 // and closes the connection within the timeout. That reason tells every client that nothing was
 // applied, and that its session lives on. Errors are ignored: the client then finds the connection
 // closed. See refusalOf for the exception.
-func refuse(n net.Conn, why error, timeout time.Duration) {
+func (r refusals) refuse(n net.Conn, why error, timeout time.Duration) {
+	r("connection", reasonRateLimited)
 	defer func() { _ = n.Close() }()
 	_ = n.SetDeadline(time.Now().Add(timeout))
 	in := bufio.NewReader(io.LimitReader(n, refusalBytesMax))

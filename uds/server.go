@@ -134,13 +134,13 @@ func (s *Server) newGRPC() *grpc.Server {
 		grpc.WaitForHandlers(true),
 		grpc.InTapHandle(s.unfinished.begin),
 		grpc.ChainUnaryInterceptor(s.serveUnary),
-		grpc.ChainStreamInterceptor(meterStream, serveStream),
+		grpc.ChainStreamInterceptor(refusals(s.config.Refused).meterStream, serveStream),
 	}, s.config.GRPC...)...)
 	s.health = health.NewServer()
 	s.health.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
-	healthpb.RegisterHealthServer(meteredServices{g}, s.health)
+	healthpb.RegisterHealthServer(meteredServices{g, s.config.Refused}, s.health)
 	if s.config.Register != nil {
-		s.config.Register(meteredServices{g})
+		s.config.Register(meteredServices{g, s.config.Refused})
 	}
 	reflection.Register(g)
 	return g
@@ -223,7 +223,7 @@ func (s *Server) Run(ctx context.Context) error {
 		s.logNotServed(err)
 		refused.Add(n)
 		routing.Go(func() {
-			refuse(n, err, refusalTimeout)
+			refusals(s.config.Refused).refuse(n, err, refusalTimeout)
 			refused.Remove(n)
 		})
 	})
@@ -319,7 +319,7 @@ func (s *Server) accept(ctx context.Context, serve func(n net.Conn, after uint64
 			// Retry after a pause: connections that end meanwhile free descriptors and memory.
 			err = s.connections.shortage(err)
 			s.logNotServed(err)
-			if !reserve.refuseNext(s.listener, err) && !wait(ctx, acceptPause) {
+			if !reserve.refuseNext(s.listener, err, s.config.Refused) && !wait(ctx, acceptPause) {
 				return nil
 			}
 			continue

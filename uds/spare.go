@@ -32,7 +32,7 @@ func (s *spare) free() {
 
 // refuseNext accepts a waiting client with the spare descriptor, and refuses it. It reports whether
 // it did. The caller has to call keep afterwards.
-func (s *spare) refuseNext(l net.Listener, why error) bool {
+func (s *spare) refuseNext(l net.Listener, why error, r refusals) bool {
 	if s.file == nil || !clientWaits(l) {
 		return false
 	}
@@ -41,7 +41,7 @@ func (s *spare) refuseNext(l net.Listener, why error) bool {
 	if err != nil {
 		return false
 	}
-	refuse(n, why, spareTimeout)
+	r.refuse(n, why, spareTimeout)
 	return true
 }
 

@@ -296,6 +296,7 @@ func (d *Daemon) openSockets() (err error) {
 		Path: unlessActivated(d.opt.Socket, d.opt.AppListener), Listener: d.opt.AppListener,
 		Mode: 0o660, Group: d.opt.SocketGroup, Kernel: d.kernel.Kernel, Log: d.log,
 		GRPC:     d.opt.Telemetry.GRPC(),
+		Refused:  d.opt.Telemetry.Instruments().Refused,
 		Register: func(g grpc.ServiceRegistrar) { api.RegisterRaftLockServer(g, d.api.Server()) },
 		HTTP:     d.jsonAPI(false),
 		Lines:    d.api.Lines,
@@ -310,6 +311,7 @@ func (d *Daemon) openSockets() (err error) {
 		Path: unlessActivated(d.opt.AdminSocket, d.opt.AdminListener), Listener: d.opt.AdminListener,
 		Mode: 0o600, Kernel: d.kernel.Kernel, Log: d.log,
 		GRPC:     d.opt.Telemetry.GRPC(),
+		Refused:  d.opt.Telemetry.Instruments().Refused,
 		Register: d.registerAdmin,
 	}); err != nil {
 		return fmt.Errorf("administrator's socket (--admin-socket): %w", err)
@@ -364,7 +366,7 @@ func (d *Daemon) openHTTP() error {
 	if err != nil {
 		return fmt.Errorf("listen for HTTP at %s (change --http, or stop the program that uses it): %w", d.opt.HTTP, err)
 	}
-	d.http = serverOf(l, d.jsonAPI(true), d.log)
+	d.http = serverOf(l, d.jsonAPI(true), d.log, d.opt.Telemetry.Instruments().Refused)
 	return nil
 }
 

@@ -73,10 +73,10 @@ func tracedPath(path string) bool {
 }
 
 // serverOf returns the server for --http.
-func serverOf(l net.Listener, handler http.Handler, log *slog.Logger) *httpServer {
+func serverOf(l net.Listener, handler http.Handler, log *slog.Logger, refused func(rpc, reason string)) *httpServer {
 	s := newHTTPServer(l, handler, log)
 	memory := limit.NewMemory(limit.MemoryDefault, log)
-	s.listener = memory.HTTP(s.server, uds.LimitListener(l, httpConnections, log), func(net.Conn) string { return httpIdentity })
+	s.listener = memory.HTTP(s.server, uds.LimitListener(l, httpConnections, log, refused), func(net.Conn) string { return httpIdentity })
 	return s
 }
 

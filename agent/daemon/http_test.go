@@ -25,7 +25,7 @@ func TestHTTPWaitsForItsHandlers(t *testing.T) {
 	s := serverOf(l, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		close(entered)
 		<-release
-	}), slog.New(slog.DiscardHandler))
+	}), slog.New(slog.DiscardHandler), func(_, _ string) {})
 	ctx, cancel := context.WithCancel(t.Context())
 	ran, answered := make(chan error), make(chan struct{})
 	go func() { ran <- s.run(ctx) }()

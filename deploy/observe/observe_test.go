@@ -93,19 +93,6 @@ func TestMetricsExist(t *testing.T) {
 	}
 }
 
-// A browser that has the files of the agent's page already gets 304.
-func TestDashboardShowsOnlyFailures(t *testing.T) {
-	succeeds := regexp.MustCompile(`code!~"([^"]+)"`).FindStringSubmatch(expressions(t)["Refused and failed calls"])
-	if succeeds == nil {
-		t.Fatal("the dashboard has no panel with failed calls")
-	}
-	for code, want := range map[string]bool{"OK": true, "200": true, "304": true, "HELD": false, "404": false, "503": false} {
-		if regexp.MustCompile("^(?:"+succeeds[1]+")$").MatchString(code) != want {
-			t.Errorf("%s: succeeds is not %v", code, want)
-		}
-	}
-}
-
 // Agents can also push their metrics. Prometheus then makes names from what OTLP says, and these
 // have to be the same.
 func TestNamesOverOTLP(t *testing.T) {

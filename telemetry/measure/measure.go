@@ -22,6 +22,8 @@ type Recorder interface {
 	// Answered records that a request on a session's stream (acquire, release, set_ttl) got its
 	// first answer, or was abandoned. reason is one of the API's reasons.
 	Answered(request, reason string, took time.Duration)
+	// Refused counts the answer to a request, if its reason is a refusal. rpc is SessionOpen or a constant after it.
+	Refused(rpc, reason string)
 	// Released: a hold has ended. HeldFor: how long it was held. how is Released,
 	// Lost, Revoked or SessionEnded.
 	Released(how string)
@@ -30,6 +32,22 @@ type Recorder interface {
 	Renewed(sessions int)
 	BeatAnswered(took time.Duration)
 }
+
+// The kinds of requests on a session's stream, as they appear in the label rpc.
+const (
+	SessionOpen       = "Session/Open"
+	SessionResume     = "Session/Resume"
+	SessionJoin       = "Session/Join"
+	SessionAcquire    = "Session/Acquire"
+	SessionCancel     = "Session/Cancel"
+	SessionRelease    = "Session/Release"
+	SessionSetTTL     = "Session/SetTTL"
+	SessionConvert    = "Session/Convert"
+	SessionDescribe   = "Session/Describe"
+	SessionSetMinimum = "Session/SetMinimum"
+	SessionReconcile  = "Session/Reconcile"
+	SessionOther      = "Session/Other" // such as a line that is not JSON
+)
 
 // Hold is a lock that an application of this agent holds, and for how long it has done so at least.
 type Hold struct {
@@ -78,6 +96,7 @@ func (None) Took(string)                                            {}
 func (None) Answered(_, _ string, _ time.Duration)                  {}
 func (None) AcquireAnswered(context.Context, string, time.Duration) {}
 func (None) Waited(context.Context, string, time.Duration)          {}
+func (None) Refused(_, _ string)                                    {}
 func (None) Released(string)                                        {}
 func (None) HeldFor(string, time.Duration)                          {}
 func (None) Renewed(int)                                            {}

@@ -80,10 +80,18 @@ func local(code codes.Code, why api.Reason, message string) error {
 // package.
 func refuse(w http.ResponseWriter, err error) {
 	code, p, later := explain(err)
+	count(w, p)
 	if code == http.StatusTooManyRequests || code == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", strconv.Itoa(max(1, int(math.Ceil(later.Seconds())))))
 	}
 	answer(w, code, errorBody{Error: p})
+}
+
+// count reports a refusal to the writer that counts requests, if there is one.
+func count(w http.ResponseWriter, p problem) {
+	if counter, ok := w.(interface{ Refused(reason string) }); ok {
+		counter.Refused(p.Reason)
+	}
 }
 
 // explain returns the HTTP status of an error, its body, and when the caller should try again.

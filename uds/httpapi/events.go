@@ -68,6 +68,7 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if code, p, later := explain(err); temporary(code) && acceptsEvents(r) {
+		count(w, p)
 		s.retry(p, later, q.After)
 		return
 	}

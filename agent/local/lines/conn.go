@@ -15,6 +15,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/session"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/telemetry/measure"
 )
 
 const (
@@ -37,7 +38,7 @@ var byteOrderMark = []byte("\uFEFF")
 // Host manages the sessions. *session.Host implements it.
 type Host interface {
 	Serve(context.Context, session.Stream, session.Peer) error
-	Refused(p session.Peer, acquire bool, why api.Reason, detail string)
+	Refused(p session.Peer, rpc string, why api.Reason, detail string)
 }
 
 // Config configures Serve.
@@ -160,7 +161,7 @@ func hungUp(err error) error {
 
 // refuse ends the connection because of an invalid line.
 func (c *conn) refuse(err error) {
-	c.cfg.Host.Refused(c.cfg.Peer, false, api.Reason_REASON_INVALID, err.Error())
+	c.cfg.Host.Refused(c.cfg.Peer, measure.SessionOther, api.Reason_REASON_INVALID, err.Error())
 	c.end(api.Reason_REASON_INVALID, explanation{Message: err.Error()})
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/session"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/telemetry/measure"
 )
 
 const (
@@ -118,6 +119,7 @@ func (c *conn) takeHello(line []byte) error {
 	for _, x := range m.Locks {
 		c.add(x.ID, &lock{token: x.Token, timed: true})
 		if complaint := command.ValidName(x.Name); complaint != "" { // requested while disconnected, so never validated
+			c.cfg.Host.Refused(c.cfg.Peer, measure.SessionAcquire, api.Reason_REASON_INVALID, complaint)
 			c.gone(x.ID, api.Reason_REASON_INVALID, explanation{Message: complaint})
 		}
 	}
@@ -164,7 +166,7 @@ func (c *conn) takeLock(id uint64, line []byte) error {
 		why, err = api.Reason_REASON_LIMIT, fmt.Errorf("this session has %d locks and requests, which is the limit: unlock some, or open another session", locksMax)
 	}
 	if err != nil {
-		c.cfg.Host.Refused(c.cfg.Peer, true, why, err.Error())
+		c.cfg.Host.Refused(c.cfg.Peer, measure.SessionAcquire, why, err.Error())
 		c.gone(id, why, explanation{Message: err.Error()})
 		return nil
 	}
@@ -221,7 +223,7 @@ func (c *conn) takeChange(id uint64, line []byte) error {
 	case l.change != 0:
 		return fmt.Errorf(`change: the last change of id %d has no answer yet: wait for "changed"`, id)
 	case err != nil:
-		c.cfg.Host.Refused(c.cfg.Peer, false, api.Reason_REASON_INVALID, err.Error())
+		c.cfg.Host.Refused(c.cfg.Peer, measure.SessionSetMinimum, api.Reason_REASON_INVALID, err.Error())
 		c.sayChanged(id, api.Reason_REASON_INVALID, err.Error())
 	case m.Token == 0 || m.Token != l.token:
 		return fmt.Errorf(`change: token %d is wrong for id %d: send the token from the "held" message`, m.Token, id)

@@ -109,7 +109,7 @@ func (r *rig) Serve(_ context.Context, st session.Stream, _ session.Peer) error 
 	}
 }
 
-func (r *rig) Refused(_ session.Peer, _ bool, why api.Reason, _ string) {
+func (r *rig) Refused(_ session.Peer, _ string, why api.Reason, _ string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.refused = append(r.refused, why)

@@ -23,7 +23,7 @@ import (
 // leader. If terms is nil, the lock is exclusive. drained is true if a drain refuses the caller new locks.
 func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace, drained bool) {
 	if q.GetSeq() == 0 {
-		s.sendAnswer(&api.Answer{Reason: api.Reason_REASON_INVALID, Detail: "acquire: seq must be at least 1, got 0"})
+		s.sendAnswer(measure.SessionAcquire, &api.Answer{Reason: api.Reason_REASON_INVALID, Detail: "acquire: seq must be at least 1, got 0"})
 		return
 	}
 	if _, cancelled := s.repeated[repeatedKey{kind: repeatCancel, seq: q.Seq}]; cancelled {
@@ -31,7 +31,7 @@ func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace, draine
 		return // being cancelled: the cancel's answer also answers this acquire
 	}
 	if _, cancelled := s.acks.neverSent[q.Seq]; cancelled {
-		s.sendAnswer(s.cancelled(q.Seq))
+		s.sendAnswer(measure.SessionAcquire, s.cancelled(q.Seq))
 		return
 	}
 	if s.entries[q.Seq] == nil { // a retry is exempt from the drain and the rate limit
@@ -73,7 +73,7 @@ func (s *session) acquire(q *api.Acquire, terms *api.Terms, t *api.Trace, draine
 // refuseAcquire refuses an acquire without sending it to the cluster.
 func (s *session) refuseAcquire(q *api.Acquire, t *api.Trace, no *refusal) {
 	s.noteSequence(q.Seq)
-	s.sendAnswer(&api.Answer{Seq: q.Seq, Reason: no.why, Cause: no.cause, Detail: no.detail})
+	s.sendAnswer(measure.SessionAcquire, &api.Answer{Seq: q.Seq, Reason: no.why, Cause: no.cause, Detail: no.detail})
 	s.host.cfg.Metrics.Acquired(measure.Refused)
 	s.host.recordRefusal(contextOf(t), s.opener.peer, q.Lock, no.why, no.detail)
 }
@@ -92,7 +92,7 @@ func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duratio
 		s.meter.queued(e)
 		if !e.answered {
 			e.answered = true
-			s.sendAnswer(&api.Answer{Seq: e.seq, Reason: api.Reason_REASON_OK, Detail: holderText(e.timeline.Holder()), Standing: statusOf(s, e, st)})
+			s.sendAnswer(measure.SessionAcquire, &api.Answer{Seq: e.seq, Reason: api.Reason_REASON_OK, Detail: holderText(e.timeline.Holder()), Standing: statusOf(s, e, st)})
 		}
 	case command.Standing_STATE_HELD:
 		news := st.Asked && (!e.asked || e.why != st.Reason || e.by != st.By)
@@ -164,7 +164,7 @@ func (s *session) reportHold(e *entry, now time.Duration) {
 		return
 	}
 	e.answered = true
-	s.sendAnswer(&api.Answer{Seq: e.seq, Reason: api.Reason_REASON_OK, Standing: st})
+	s.sendAnswer(measure.SessionAcquire, &api.Answer{Seq: e.seq, Reason: api.Reason_REASON_OK, Standing: st})
 }
 
 // endAcquire removes an acquire that no longer waits or holds, and tells the application.
@@ -184,7 +184,7 @@ func (s *session) endAcquire(e *entry, st *command.Standing, detail string) {
 	if as.Reason == api.Reason_REASON_LIMIT {
 		out.Detail = s.limitText()
 	}
-	s.sendAnswer(out)
+	s.sendAnswer(measure.SessionAcquire, out)
 }
 
 // cancel handles the application's cancel of an acquire, whether it is still waiting or was granted
@@ -200,7 +200,7 @@ func (s *session) cancel(target uint64) {
 		}
 	}
 	if len(s.repeated) >= s.entriesMax() {
-		s.sendAnswer(&api.Answer{Seq: target, Reason: api.Reason_REASON_LIMIT, Detail: fmt.Sprintf("this session has %d unanswered cancels, which is the limit: wait for their answers", s.entriesMax())})
+		s.sendAnswer(measure.SessionCancel, &api.Answer{Seq: target, Reason: api.Reason_REASON_LIMIT, Detail: fmt.Sprintf("this session has %d unanswered cancels, which is the limit: wait for their answers", s.entriesMax())})
 		return
 	}
 	s.noteSequence(target)

@@ -24,12 +24,17 @@ func (h *Host) attach(r *api.SessionRequest, str *stream, peer Peer) (*streamOwn
 		return nil, ErrClosed
 	}
 	now := h.readClock()
+	var rpc string
+	str.refused = func(why api.Reason) { h.countAnswer(rpc, why) }
 	switch q := r.Request.(type) {
 	case *api.SessionRequest_Open:
+		rpc = measure.SessionOpen
 		return h.open(q.Open, r, str, peer, now, drained)
 	case *api.SessionRequest_Resume:
+		rpc = measure.SessionResume
 		return h.resume(q.Resume, r, str, peer, now)
 	case *api.SessionRequest_Join:
+		rpc = measure.SessionJoin
 		return h.join(q.Join, str, peer, now)
 	}
 	return nil, ErrFirst
@@ -220,6 +225,7 @@ func (s *session) attachAnswered(p pending, f *linkpb.Proposed, now time.Duratio
 func (s *session) attachRefused(out *api.Attached) {
 	s.host.recordRefusal(context.Background(), s.opener.peer, "", out.Reason, out.Detail)
 	if s.stream != nil {
+		s.stream.refused(out.Reason)
 		s.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Attached{Attached: out}})
 	}
 	if s.opener.exited && out.Reason == api.Reason_REASON_SUPERSEDED {

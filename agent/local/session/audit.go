@@ -58,8 +58,9 @@ func (s *session) recordEnd(e *entry, end ending) {
 
 // Refused records a request that the Stream rejected before the Host saw it. It does not lock the
 // Host.
-func (h *Host) Refused(p Peer, acquire bool, why api.Reason, detail string) {
-	if acquire {
+func (h *Host) Refused(p Peer, rpc string, why api.Reason, detail string) {
+	h.countAnswer(rpc, why)
+	if rpc == measure.SessionAcquire {
 		h.cfg.Metrics.Acquired(measure.Refused)
 	}
 	h.recordRefusal(context.Background(), p, "", why, detail)

@@ -145,6 +145,6 @@ func (s *session) cancelUnsent(e *entry) bool {
 	s.meter.ended(e, onRelease, measure.Cancelled)
 	s.forgetRequest(e.seq)
 	s.acks.neverSent[e.seq] = struct{}{}
-	s.sendAnswer(s.cancelled(e.seq))
+	s.sendAnswer(measure.SessionAcquire, s.cancelled(e.seq))
 	return true
 }

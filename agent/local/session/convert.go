@@ -17,7 +17,7 @@ import (
 // If the application repeats an answered request after a reconnect, it gets the same answer again.
 func (s *session) convert(hold, token, number uint64, c *command.Command) {
 	refuse := func(why api.Reason, detail string) {
-		s.sendConverted(&api.Converted{Hold: hold, Number: number, Reason: why, Detail: detail})
+		s.sendConverted(rpcOf(c), &api.Converted{Hold: hold, Number: number, Reason: why, Detail: detail})
 	}
 	e := s.entries[hold]
 	if e == nil || !e.inUse() || !e.isNamedBy(token) {
@@ -25,7 +25,7 @@ func (s *session) convert(hold, token, number uint64, c *command.Command) {
 		return
 	}
 	if number != 0 && number == e.convertSeq && e.outcome != nil {
-		s.sendOutcome(e)
+		s.sendOutcome(rpcOf(c), e)
 		return
 	}
 	c.Session = s.id[:]
@@ -71,11 +71,11 @@ func setToken(c *command.Command, token uint64) {
 }
 
 // converted handles the answer to a convert.
-func (s *session) converted(seq uint64, r *command.Result) {
+func (s *session) converted(rpc string, seq uint64, r *command.Result) {
 	out := &api.Converted{Hold: seq, Reason: translate.Reason(r.Code), Detail: translate.Detail(r)}
 	e := s.entries[seq]
 	if e == nil {
-		s.sendConverted(out)
+		s.sendConverted(rpc, out)
 		return
 	}
 	if len(r.Standings) == 1 {
@@ -85,17 +85,18 @@ func (s *session) converted(seq uint64, r *command.Result) {
 		e.claim.MinimumChanged(e.token, time.Duration(e.newMinimum.LeastNanos), s.host.cfg.Clock())
 	}
 	out.Number, e.outcome = e.convertSeq, out
-	s.sendOutcome(e)
+	s.sendOutcome(rpc, e)
 }
 
 // sendOutcome sends the result of a hold's last conversion, with its current status.
-func (s *session) sendOutcome(e *entry) {
+func (s *session) sendOutcome(rpc string, e *entry) {
 	out := proto.CloneOf(e.outcome)
 	out.Standing = statusOf(s, e, &command.Standing{State: command.Standing_STATE_HELD, Token: e.token})
-	s.sendConverted(out)
+	s.sendConverted(rpc, out)
 }
 
-func (s *session) sendConverted(c *api.Converted) {
+func (s *session) sendConverted(rpc string, c *api.Converted) {
+	s.host.countAnswer(rpc, c.Reason)
 	if s.stream != nil {
 		s.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Converted{Converted: c}})
 	}

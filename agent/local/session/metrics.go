@@ -7,6 +7,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
+	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/telemetry/measure"
 )
 
@@ -37,6 +38,31 @@ func (t meter) answered(e *entry, why api.Reason) {
 	}
 	m.answered = true
 	t.cfg.Metrics.Answered(requestOf(e.cmd), reasons.Name(why), t.s.host.now-m.asked)
+}
+
+// countAnswer counts an answer if it is a refusal. Each answer to a request passes here.
+func (h *Host) countAnswer(rpc string, why api.Reason) {
+	if why != api.Reason_REASON_OK {
+		h.cfg.Metrics.Refused(rpc, reasons.Name(why))
+	}
+}
+
+// rpcOf returns the kind of request that a command carries out. Without one, it is an acquire from before
+// this agent's start.
+func rpcOf(c *command.Command) string {
+	switch c.GetKind().(type) {
+	case *command.Command_Release:
+		return measure.SessionRelease
+	case *command.Command_SetTtl:
+		return measure.SessionSetTTL
+	case *command.Command_Convert:
+		return measure.SessionConvert
+	case *command.Command_Describe:
+		return measure.SessionDescribe
+	case *command.Command_SetMinimum:
+		return measure.SessionSetMinimum
+	}
+	return measure.SessionAcquire
 }
 
 // queued records the metrics for an acquire that has entered the lock's queue.

@@ -26,6 +26,7 @@ type tally struct {
 	said []string
 	// requests are the answers to requests.
 	requests []string
+	refused  []string
 }
 
 func (m *tally) add(format string, args ...any) {
@@ -58,6 +59,7 @@ func (m *tally) BeatAnswered(took time.Duration)      { m.add("beat in %v", took
 func (m *tally) Answered(request, why string, _ time.Duration) {
 	m.requests = append(m.requests, request+" "+why)
 }
+func (m *tally) Refused(rpc, why string) { m.refused = append(m.refused, rpc+" "+why) }
 func (m *tally) Renewed(sessions int) {
 	if sessions > 0 {
 		m.add("renewed %d", sessions)

@@ -86,7 +86,7 @@ func (s *session) recount(e *entry, ask policy.Ask, t *api.Trace) bool {
 			s.meter.answered(e, why)
 			s.meter.finished(e, measure.Refused)
 			s.remove(e.seq, tracing.OutcomeRefused, why)
-			s.sendAnswer(&api.Answer{Seq: e.seq, Reason: why, Detail: detail})
+			s.sendAnswer(measure.SessionAcquire, &api.Answer{Seq: e.seq, Reason: why, Detail: detail})
 			return
 		}
 		s.sendRequest(e)

@@ -7,6 +7,7 @@ import (
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/telemetry/measure"
 )
 
 // repeatedKey identifies a command that this agent retries until it is applied.
@@ -109,14 +110,14 @@ func (s *session) repeatedAnswered(k repeatedKey, c *command.Command, r *command
 		s.joinAnswered(k.seq, r)
 	case repeatCancel:
 		if _, unasked := s.abandoned[k.seq]; !unasked {
-			s.sendAnswer(s.cancelled(k.seq))
+			s.sendAnswer(measure.SessionAcquire, s.cancelled(k.seq))
 		}
 		delete(s.abandoned, k.seq)
 		s.sendDeferredEnd()
 	case repeatRelease:
 		s.releaseApplied(k)
 	case repeatConvert:
-		s.converted(k.seq, r)
+		s.converted(rpcOf(c), k.seq, r)
 	case repeatEnd:
 		s.forgetSession(api.Reason_REASON_OK)
 	}

@@ -37,7 +37,7 @@ func (s *session) addRequest(e *entry, t *api.Trace) {
 		old.answered = old.reported()
 		if old.reported() {
 			st := statusOf(s, old, &command.Standing{State: command.Standing_STATE_HELD, Token: old.token})
-			s.sendAnswer(&api.Answer{Seq: old.seq, Reason: api.Reason_REASON_OK, Standing: st})
+			s.sendAnswer(measure.SessionAcquire, &api.Answer{Seq: old.seq, Reason: api.Reason_REASON_OK, Standing: st})
 			return
 		}
 		if !old.inFlight() {
@@ -46,7 +46,7 @@ func (s *session) addRequest(e *entry, t *api.Trace) {
 		return
 	}
 	if len(s.entries) >= s.entriesMax() {
-		s.sendAnswer(&api.Answer{Seq: e.seq, Reason: api.Reason_REASON_LIMIT, Detail: fmt.Sprintf("this session has %d locks and unanswered requests, which is the limit: release some, or open another session", s.entriesMax())})
+		s.sendAnswer(rpcOf(e.cmd), &api.Answer{Seq: e.seq, Reason: api.Reason_REASON_LIMIT, Detail: fmt.Sprintf("this session has %d locks and unanswered requests, which is the limit: release some, or open another session", s.entriesMax())})
 		e.ends(api.Reason_REASON_LIMIT)
 		e.claim.End()
 		s.meter.reportedEnd(e, api.Reason_REASON_LIMIT)
@@ -96,7 +96,7 @@ func (s *session) propose(c *command.Command, p pending) (id uint64) {
 // A larger TTL applies only to heartbeats sent after the answer.
 func (s *session) setTTL(q *api.SetTTL, t *api.Trace, now time.Duration) {
 	if q.Seq == 0 {
-		s.sendAnswer(&api.Answer{Reason: api.Reason_REASON_INVALID, Detail: "set_ttl: seq must be at least 1, got 0"})
+		s.sendAnswer(measure.SessionSetTTL, &api.Answer{Reason: api.Reason_REASON_INVALID, Detail: "set_ttl: seq must be at least 1, got 0"})
 		return
 	}
 	c := &command.Command{
@@ -105,7 +105,7 @@ func (s *session) setTTL(q *api.SetTTL, t *api.Trace, now time.Duration) {
 	}
 	if complaint := command.Valid(c); complaint != "" { // an invalid TTL must not shorten the holder deadline
 		s.noteSequence(c.Seq)
-		s.sendAnswer(&api.Answer{Seq: c.Seq, Reason: api.Reason_REASON_INVALID, Detail: complaint})
+		s.sendAnswer(rpcOf(c), &api.Answer{Seq: c.Seq, Reason: api.Reason_REASON_INVALID, Detail: complaint})
 		return
 	}
 	if s.lease.lower(bounded(q.TtlNanos), now) {
@@ -174,7 +174,7 @@ func (s *session) requestAnswered(e *entry, r *command.Result, now time.Duration
 		s.lease.ttlUnknown()
 		out.Unknown = true // the application must keep the smaller TTL's heartbeat rate
 	}
-	s.sendAnswer(out)
+	s.sendAnswer(rpcOf(e.cmd), out)
 }
 
 // leaderQueueFull handles the outcome QUEUE_FULL, which applied nothing. A request that was sent only once
@@ -196,6 +196,6 @@ func (s *session) leaderQueueFull(p pending) {
 	}
 	s.meter.reportedEnd(e, api.Reason_REASON_QUEUE_FULL)
 	s.remove(p.seq, tracing.OutcomeRefused, api.Reason_REASON_QUEUE_FULL)
-	s.sendAnswer(&api.Answer{Seq: p.seq, Reason: api.Reason_REASON_QUEUE_FULL, Detail: "the leader's queue is full; try again later"})
+	s.sendAnswer(rpcOf(e.cmd), &api.Answer{Seq: p.seq, Reason: api.Reason_REASON_QUEUE_FULL, Detail: "the leader's queue is full; try again later"})
 	s.restoreTTL(e)
 }

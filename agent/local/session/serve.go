@@ -107,6 +107,7 @@ func (s *stream) refuse(seq uint64, why api.Reason, detail string) error {
 }
 
 func (s *stream) refuseWith(seq uint64, no *refusal) error {
+	s.refused(no.why)
 	s.send(&api.SessionResponse{Response: &api.SessionResponse_Attached{Attached: &api.Attached{Seq: seq, Reason: no.why, Cause: no.cause, Detail: no.detail}}})
 	return no
 }
@@ -162,6 +163,7 @@ func (s *session) handleOpener(p *process, str *stream, r *api.SessionRequest) b
 		s.setTTL(q.SetTtl, r.Trace, now)
 	case *api.SessionRequest_Reconcile:
 		if !s.takeList(q.Reconcile) {
+			s.host.countAnswer(measure.SessionReconcile, api.Reason_REASON_INVALID)
 			return false
 		}
 	case *api.SessionRequest_End:

@@ -87,6 +87,8 @@ type stream struct {
 	peer  Peer
 	pid   int32 // of peer, whose Process allocates; set before the stream is attached
 	count func(bytes int)
+	// refused counts the refusal of the stream's first request. It is set before the stream is attached.
+	refused func(api.Reason)
 	// listBytes is the memory charged for a partly received lock list. The Host's mutex guards it.
 	listBytes int
 
@@ -215,8 +217,9 @@ func (s *session) sendUpdate(st *api.Standing) {
 	}
 }
 
-// sendAnswer sends the answer to one sequence.
-func (s *session) sendAnswer(a *api.Answer) {
+// sendAnswer sends the answer to one sequence. rpc is the kind of its request.
+func (s *session) sendAnswer(rpc string, a *api.Answer) {
+	s.host.countAnswer(rpc, a.Reason)
 	if s.stream != nil {
 		s.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Answer{Answer: a}})
 	}
