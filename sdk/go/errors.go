@@ -149,6 +149,8 @@ type Error struct {
 
 	cause error
 	lock  string // if not empty, the message begins with this lock name
+	// withoutApplied is Detail without its words on whether the request was applied, if it has any.
+	withoutApplied string
 	// undone means that the SDK rolls the request back if it was applied, so the caller need not.
 	undone bool
 	// drained means that the agent gave a drain as the cause.
@@ -160,14 +162,17 @@ type Error struct {
 // Error returns the reason and the detail. It adds "(applied: unknown)" if the request may have
 // been applied and the SDK does not roll it back.
 func (e *Error) Error() string {
-	text := sentinel(e.Reason).Error()
+	text, detail := sentinel(e.Reason).Error(), e.Detail
+	if e.Applied == AppliedUnknown && e.withoutApplied != "" {
+		detail = e.withoutApplied // the agent knows only of the last attempt
+	}
 	switch {
-	case strings.HasPrefix(e.Detail, text):
-		text = e.Detail // the detail already begins with the reason
-	case e.drained && e.Detail != "":
-		text = e.Detail // no queue is full
-	case e.Detail != "":
-		text += ": " + e.Detail
+	case strings.HasPrefix(detail, text):
+		text = detail // the detail already begins with the reason
+	case e.drained && detail != "":
+		text = detail // no queue is full
+	case detail != "":
+		text += ": " + detail
 	}
 	if e.cause != nil {
 		text += ": " + e.cause.Error()
@@ -282,6 +287,7 @@ func FromStatus(err error) error {
 		e.Applied = AppliedNo
 	}
 	e.drained = isDrain(raftlockv1.Cause(raftlockv1.Cause_value["CAUSE_"+info.GetMetadata()["cause"]]))
+	e.withoutApplied = errortext.Text{Problem: info.GetMetadata()["problem"], Advice: info.GetMetadata()["advice"]}.String()
 	r, named := raftlockv1.Reason_value["REASON_"+info.GetReason()]
 	if e.Reason = raftlockv1.Reason(r); !named {
 		e.cause = fmt.Errorf("reason %q", info.GetReason())

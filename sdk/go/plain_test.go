@@ -93,7 +93,7 @@ func attended(t *testing.T, agent raftlockv1.RaftLockServer) *Client {
 func refusalOf(t testing.TB, code codes.Code, reason, applied string) error {
 	t.Helper()
 	st, err := status.New(code, "the agent's words; applied: "+applied+"; try again").WithDetails(&errdetails.ErrorInfo{
-		Domain: errorDomain, Reason: reason, Metadata: map[string]string{"applied": applied}})
+		Domain: errorDomain, Reason: reason, Metadata: map[string]string{"applied": applied, "problem": "the agent's words", "advice": "try again"}})
 	if err != nil {
 		t.Fatal(err)
 	}

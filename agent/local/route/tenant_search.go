@@ -11,7 +11,6 @@ import (
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/internal/errortext"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -258,7 +257,7 @@ func (s *tenantSearch) tell(why api.Reason, detail string) {
 // Otherwise detail is empty.
 func refusalOf(a *attempt) (why api.Reason, detail string) {
 	if errors.Is(a.err, ErrCredentials) {
-		return api.Reason_REASON_DENIED, withAdvice(a.err.Error())
+		return api.Reason_REASON_DENIED, a.err.Error()
 	}
 	switch a.welcome.GetRefusal() {
 	case linkpb.Welcome_REFUSAL_UNSPECIFIED, linkpb.Welcome_REFUSAL_NOT_LEADER, linkpb.Welcome_REFUSAL_OLD_LINK:
@@ -268,14 +267,5 @@ func refusalOf(a *attempt) (why api.Reason, detail string) {
 	default:
 		why = api.Reason_REASON_DENIED
 	}
-	return why, withAdvice("the cluster refuses this sidecar: " + cmp.Or(a.welcome.Tenant.GetDetail(), a.welcome.Refusal.String()))
-}
-
-// withAdvice says who can end a refusal, unless it has advice. Without any, the CLI would
-// send the team to the host's administrator.
-func withAdvice(refusal string) string {
-	if errortext.Parse(refusal).Advice != "" {
-		return refusal
-	}
-	return refusal + "; check this sidecar's settings, or ask the cluster's operator"
+	return why, "the cluster refuses this sidecar: " + cmp.Or(a.welcome.Tenant.GetDetail(), a.welcome.Refusal.String())
 }

@@ -248,7 +248,7 @@ func TestTenantSaysWhyItIsRefused(t *testing.T) {
 			for range 100 {
 				s.after(t, 100*time.Millisecond, "", c.want, 30)
 			}
-			if _, detail := s.host.Refusal(); !strings.HasSuffix(detail, "the cause; check this sidecar's settings, or ask the cluster's operator") || detail != s.router.Trouble() {
+			if _, detail := s.host.Refusal(); !strings.HasSuffix(detail, "the cause") || detail != s.router.Trouble() {
 				t.Errorf("the detail is %q", detail)
 			}
 			s.change(func() { s.refuse = map[string]*linkpb.Welcome{"b": denied} })

@@ -95,7 +95,9 @@ func TestRefusalsFitTheirCase(t *testing.T) {
 	if info.Metadata["applied"] != "no" || strings.Contains(st.Message(), "applied") {
 		t.Errorf("a read: %v, %q", info, st.Message())
 	}
-	if st, _ = infoOf(t, s.refusal(late, changes)); st.Message() != "no leader; applied: unknown; an election takes up to 3 s: try again" {
+	const advice = "try again, and if it lasts, see raftlock status"
+	if st, info := infoOf(t, s.refusal(late, changes)); st.Message() != "no leader; applied: unknown; "+advice ||
+		info.Metadata["problem"] != "no leader" || info.Metadata["advice"] != advice {
 		t.Errorf("a change: %q", st.Message())
 	}
 	s = New(&standIn{}, Config{Log: slog.New(slog.DiscardHandler)})

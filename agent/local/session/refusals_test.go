@@ -29,8 +29,8 @@ var refusalStories = map[string]struct {
 	"acquire": {func(_ *side, a *app) { a.acquire(3, "") }, "Session/Acquire INVALID"},
 	"take": {func(s *side, a *app) {
 		a.take(3, "y", &api.Terms{Mode: shared})
-		s.full(s.proposal())
-	}, "Session/Acquire QUEUE_FULL"},
+		s.applied(s.proposal(), &command.Result{Code: command.Code_CODE_UNKNOWN_KIND})
+	}, "Session/Acquire UNSUPPORTED"},
 	"cancel": {func(s *side, a *app) {
 		for target := uint64(3); len(s.h.cfg.Metrics.(*tally).refused) == 0; target++ {
 			a.cancel(target)

@@ -292,11 +292,11 @@ func (a *admin) explain(err error) error {
 	told := raftlock.FromStatus(err)
 	switch {
 	case errors.Is(told, raftlock.ErrInvalid):
-		code, next = exitcode.Usage, "fix the request; retrying will not help"
+		code = exitcode.Usage
 	case errors.Is(told, raftlock.ErrDenied):
-		code, next = exitcode.Denied, "run it as root (sudo)"
+		code = exitcode.Denied
 	case errors.Is(told, raftlock.ErrNotFound):
-		code, next = exitcode.Usage, "check the name with raftlock status or raftlock ls"
+		code = exitcode.Usage
 	case errors.Is(told, raftlock.ErrUnnamed):
 		told = err
 		switch status.Code(err) {
@@ -308,7 +308,10 @@ func (a *admin) explain(err error) error {
 				next = a.socket + " is not the admin socket: pass the agent's --admin-socket"
 			}
 		case codes.Unavailable:
-			switch dial := a.dialError(); { // gRPC keeps only the text of a dial error
+			dial := a.dialError() // gRPC keeps only the text of a dial error
+			switch {
+			case dial == nil:
+				next = "the connection to the agent broke: see its log"
 			case errors.Is(dial, fs.ErrPermission):
 				return &exitError{code: exitcode.Denied, err: fmt.Errorf("%w; run it as root (sudo)", dial)}
 			case console.IsDeadSocket(a.socket, dial):
@@ -316,7 +319,8 @@ func (a *admin) explain(err error) error {
 			default:
 				next = console.NoAdminHint(a.socket)
 			}
-			code, next = exitcode.NoAgent, next+socketHint(a.socket, err.Error())
+			told = cmp.Or(dial, err)
+			code, next = exitcode.NoAgent, next+socketHint(a.socket, told.Error())
 		}
 	}
 	return &exitError{code: code, err: withAdvice(told, next)}

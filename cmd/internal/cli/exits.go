@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
+	"syscall"
 
 	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
@@ -40,26 +41,26 @@ func exitsText() string {
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
-// adviceTable lists for each error the exit status and what to do next. The first row that
-// matches the error is used.
+// adviceTable lists for each error the exit status, and what to do next if the error has no words of
+// its own. The first row that matches the error is used.
 var adviceTable = []struct {
 	err  error
 	code int
 	next string
 }{
-	{raftlock.ErrInvalid, exitcode.Usage, "fix the request; retrying will not help"},
-	{raftlock.ErrDenied, exitcode.Denied, "ask this host's administrator for access"},
+	{raftlock.ErrInvalid, exitcode.Usage, ""},
+	{raftlock.ErrDenied, exitcode.Denied, ""},
 	{raftlock.ErrNoQuorum, exitcode.NotAcquired, "check raftlock status; get --stale and ls --stale read this agent's local copy"},
 	{raftlock.ErrNoLeader, exitcode.NotAcquired, "check raftlock status; get --stale and ls --stale read this agent's local copy"},
 	{raftlock.ErrRateLimited, exitcode.NotAcquired, "try again later"},
 	{raftlock.ErrQueueFull, exitcode.NotAcquired, "try again later"},
-	{raftlock.ErrLimit, exitcode.NotAcquired, "try again when there are fewer locks, waiters or sessions"},
+	{raftlock.ErrLimit, exitcode.NotAcquired, ""},
 	{raftlock.ErrUnsupported, exitcode.NotAcquired, console.UpgradeHint},
-	{raftlock.ErrHeld, exitcode.NotAcquired, "raftlock get shows the holder; a longer --wait waits for it"},
-	{raftlock.ErrNotHeld, exitcode.Lost, "its TTL ran out, or it was released; take it again with raftlock acquire"},
-	{raftlock.ErrNotOwner, exitcode.Lost, "raftlock get shows the holder; raftlock acquire waits for it"},
-	{raftlock.ErrStaleToken, exitcode.Lost, "the lock has since been granted again; raftlock get shows the token"},
-	{raftlock.ErrRevoked, exitcode.Lost, "an administrator revoked it; stop the work that it protects"},
+	{raftlock.ErrHeld, exitcode.NotAcquired, ""},
+	{raftlock.ErrNotHeld, exitcode.Lost, ""},
+	{raftlock.ErrNotOwner, exitcode.Lost, ""},
+	{raftlock.ErrStaleToken, exitcode.Lost, ""},
+	{raftlock.ErrRevoked, exitcode.Lost, ""},
 	{raftlock.ErrLost, exitcode.Lost, "stop the work that the lock protects; take it again with raftlock acquire"},
 	{raftlock.ErrExpired, exitcode.Lost, "stop the work that the lock protects; take it again with raftlock acquire"},
 }
@@ -90,7 +91,7 @@ func (g *global) explain(err error) error {
 		// Only the agent sets Detail, so the agent is running and needs no hint about the socket.
 		return &exitError{code: exitcode.NotAcquired, err: fmt.Errorf("%w; check raftlock status, then try again", err)}
 	}
-	if strings.Contains(err.Error(), errortext.DeadSocket) { // the SDK has given the advice
+	if told != nil && errors.Is(told, syscall.ECONNREFUSED) { // the SDK has given the advice
 		return &exitError{code: exitcode.NoAgent, err: err}
 	}
 	next := console.NoAgentHint(g.socket)
@@ -109,10 +110,10 @@ func isWriteError(err error) bool {
 	return ok && file.Op == "write"
 }
 
-// withAdvice appends next to err, unless the agent's message already has advice.
+// withAdvice appends next to err, unless the agent or the SDK has worded the refusal: they know its cause.
 func withAdvice(err error, next string) error {
 	var told *raftlock.Error
-	if errors.As(err, &told) && errortext.Parse(told.Detail).Advice != "" {
+	if next == "" || errors.As(err, &told) && told.Detail != "" {
 		return err
 	}
 	return fmt.Errorf("%w; %s", err, next)

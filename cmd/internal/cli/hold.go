@@ -5,6 +5,7 @@ package cli
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -32,7 +33,12 @@ Prefer raftlock run. Here only the token protects you if the lock is lost, and c
 can outlive the lock. To release early, use raftlock release with the token.`,
 		Example: `  token=$(raftlock hold --pid $$ deploy --wait 1m) || exit
   raftlock release deploy --token "$token"`,
-		Args:              oneLock,
+		Args: cobra.MatchAll(oneLock, func(cmd *cobra.Command, _ []string) error {
+			if !cmd.Flags().Changed("pid") {
+				return errors.New("--pid is missing: the process for which the lock is held, such as $$")
+			}
+			return nil
+		}),
 		ValidArgsFunction: g.lockNames,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.runFor(cmd, args[0], pid)

@@ -54,13 +54,13 @@ func execute(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	default:
 		// Our commands return only exitErrors and write errors, so this is a usage error from
 		// cobra.
-		exit = &exitError{code: exitcode.Usage, err: errors.New(usage(cmd.CommandPath(), err.Error()))}
+		exit = &exitError{code: exitcode.Usage, err: errors.New(usage(cmd.CommandPath(), err))}
 	}
 	if exit.err != nil {
 		// console.Log never blocks. A direct write to a standard error that nobody reads could keep
 		// the program from exiting.
 		log := console.OpenLog(stderr)
-		_, _ = fmt.Fprintf(log, "raftlock: %s\n", cleanError(exit.err.Error()))
+		_, _ = fmt.Fprintf(log, "raftlock: %s\n", cleanError(exit.err))
 		log.Close()
 	}
 	if exit.signal != 0 {

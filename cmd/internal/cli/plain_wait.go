@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
-	"github.com/raftlock/raftlock/internal/errortext"
 	"github.com/raftlock/raftlock/internal/traceparent"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
@@ -31,8 +31,9 @@ func acquireOrWait(
 		l, err := c.Acquire(traceparent.Continue(ctx), req)
 		refused.Store(errors.Is(err, raftlock.ErrQueueFull))
 		if failed, ok := errors.AsType[*raftlock.Error](err); ok && repeated && !errors.Is(err, raftlock.ErrHeld) {
+			text, last := err.Error(), failed.Error()
 			failed.Applied = raftlock.AppliedUnknown // an earlier attempt may have got the lock
-			err = explained{errortext.Parse(err.Error()).AfterRetry(), err}
+			err = explained{strings.Replace(text, last, failed.Error(), 1), err}
 		}
 		switch {
 		case err == nil && (l.Valid() || time.Since(l.Expires)+l.TTL < req.HoldAtLeast):

@@ -1,8 +1,14 @@
 package cli
 
 import (
+	"errors"
+	"fmt"
+	"net"
 	"strings"
 	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // If the arguments are wrong, the error names the help of the command that was typed.
@@ -32,17 +38,16 @@ func TestWrongUseNamesTheWayOn(t *testing.T) {
 }
 
 func TestErrorsAreForPeople(t *testing.T) {
-	for _, c := range []struct{ text, want string }{
-		{"status: lost", "status: lost"},
-		{"get: rpc error: code = Unavailable desc = no such list; go", "get: no such list; go"},
-		{`call: rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial unix /s: connect: connection refused"; go`,
-			"call: dial unix /s: connect: connection refused; go"},
-		{"no connection to /s: dial unix /s: connect: no such file; go", "no connection to /s: connect: no such file; go"},
-		{"the agent is stopping; applied: unknown; try again (applied: unknown); go", "the agent is stopping; applied: unknown; try again; go"},
-		{"one\ntwo", "\n  one\n  two"},
+	dial := &net.OpError{Op: "dial", Net: "unix", Addr: &net.UnixAddr{Name: "/s"}, Err: errors.New("connect: no such file")}
+	for err, want := range map[error]string{
+		errors.New("status: lost"): "status: lost",
+		fmt.Errorf("get: %w; go", status.Error(codes.Unavailable, "no such list")): "get: no such list; go",
+		fmt.Errorf("call: %w; go", dial):                                           "call: dial unix /s: connect: no such file; go",
+		fmt.Errorf("no connection to /s: %w; go", dial):                            "no connection to /s: connect: no such file; go",
+		errors.New("one\ntwo"):                                                     "\n  one\n  two",
 	} {
-		if got := cleanError(c.text); got != c.want {
-			t.Errorf("%q: %q, want %q", c.text, got, c.want)
+		if got := cleanError(err); got != want {
+			t.Errorf("%q: %q, want %q", err, got, want)
 		}
 	}
 }

@@ -288,5 +288,5 @@ func table(rows [][]string, width int) []string {
 
 // oneLine returns an error's text for people, without line breaks.
 func oneLine(err error) string {
-	return plain(strings.Join(strings.Fields(cleanError(err.Error())), " "))
+	return plain(strings.Join(strings.Fields(cleanError(err)), " "))
 }

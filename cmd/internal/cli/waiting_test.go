@@ -88,7 +88,7 @@ func TestRunIsKeptOut(t *testing.T) {
 	socket := keptOut(t)
 	p := ordinary(t, "--socket", socket, "run", "a", "--", "echo", "started")
 	p.exits(77)
-	p.says("group that owns the socket")
+	p.says("lacks the socket's group")
 	if n := strings.Count(p.stderr.String(), socket); n != 1 {
 		t.Errorf("the socket is named %d times: %q", n, p.stderr.String())
 	}
@@ -99,7 +99,7 @@ func TestRunGivesAdviceOnce(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"the policy does not allow it; ask for a rule": "the policy does not allow it; ask for a rule\n",
-		"the policy does not allow it":                 "the policy does not allow it; ask this host's administrator for access\n",
+		"the policy does not allow it":                 "the policy does not allow it\n",
 	} {
 		a, socket := startAgent(t)
 		a.RefuseAcquires(raftlockv1.Reason_REASON_DENIED, text)

@@ -13,8 +13,7 @@ import (
 
 const (
 	// SocketDeniedHint is the advice for a user who may not open the socket.
-	SocketDeniedHint = "this process probably lacks the group that owns the socket (ls -lL shows it): " +
-		"if that group is only for locks, add the user to it and log in again. A change of user can drop the group: " +
+	SocketDeniedHint = "this process lacks the socket's group, or may not enter its directory, or a security module refuses it: " +
 		"see docs/operate.md#permission-denied-on-the-socket"
 	// UpgradeHint is the advice if not every agent supports the request yet.
 	UpgradeHint = "upgrade and start all agents, then run raftlock admin finish-upgrade"
