@@ -26,6 +26,8 @@ func (t Text) String() string {
 	return text
 }
 
+// Drained is the problem of a request that an agent refuses during a drain. The previous release's clients
+// look for these words, so they must stay.
 const Drained = "this host's agent is being drained, and accepts no new locks"
 
 // DeadSocket explains a socket that refuses connections. Its file exists, so the path is probably right.
