@@ -36,7 +36,9 @@ func TestRefusalsAreCounted(t *testing.T) {
 	reached()
 
 	want := numbers{}
-	refused := func(rpc, reason string) { want[fmt.Sprintf("raftlock_refusals_total{reason=%q,rpc=%q}", reason, rpc)]++ }
+	refused := func(rpc, reason string) {
+		want[fmt.Sprintf("raftlock_refusals_total{reason=%q,rpc=%q}", reason, rpc)]++
+	}
 	connect := func(socket string) *grpc.ClientConn {
 		conn, err := grpc.NewClient("unix:"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
 		if err != nil {
