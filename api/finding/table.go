@@ -291,7 +291,7 @@ var (
 		Text: "the cluster stops if {agent} fails: it is to have 1 voter, and a standby cannot take over without a majority",
 		Cure: "run raftlock admin voters 3",
 	})
-	OneVoterOfTwo = OneVoter.or(OneVoter.Text, "add a third host, and run raftlock admin voters 3")
+	OneVoterOfTwo = OneVoter.or(OneVoter.Text, "add a third host that may vote, and run raftlock admin voters 3")
 	SlowFailover  = row(Row{
 		Code: "slow_failover", Severity: Warning, Manual: "docs/ttl.md",
 		Text: "{agents}: with --heartbeat-interval {interval}, a failover can take {failover}, which puts locks with the default TTL of {ttl} at risk",

@@ -198,8 +198,8 @@ func TestOutlook(t *testing.T) {
 		{"n1@a n2@a n3@a", 3, nil},
 		{"n1", 1, nil},
 		{"n1 / n2 n3", 1, []string{alone + "run raftlock admin voters 3"}},
-		{"n1 / n2", 1, []string{alone + "add a third host, and run raftlock admin voters 3"}},
-		{"n1 / n2 n3(away 20s)", 1, []string{alone + "add a third host, and run raftlock admin voters 3"}},
+		{"n1 / n2", 1, []string{alone + "add a third host that may vote, and run raftlock admin voters 3"}},
+		{"n1 / n2 n3(away 20s)", 1, []string{alone + "add a third host that may vote, and run raftlock admin voters 3"}},
 	} {
 		t.Run(c.cluster, func(t *testing.T) {
 			if lines := Outlook(parse(t, c.cluster, c.voters)).Sentences(); !slices.Equal(lines, c.lines) {
