@@ -279,7 +279,7 @@ func TestMetricsExist(t *testing.T) {
 		known[m.Name] = true
 		known[m.Name+"_bucket"] = m.Kind == telemetry.Histogram
 	}
-	notMetrics := []string{"lock_all", "raftlock_agent", "raftlock_tokens", "raftlock_fence", "raftlock_required", "lock_timeout", "lock_wait_timeout"} // names in Python and SQL
+	notMetrics := []string{"lock_all", "raftlock_agent", "raftlock_tokens", "raftlock_fence", "raftlock_required", "lock_timeout", "lock_wait_timeout", "raft_server"} // names in Python and SQL, and the code of a finding
 	for _, page := range pages(t) {
 		for _, name := range metricName.FindAllString(read(t, page), -1) {
 			if !known[name] && !slices.Contains(notMetrics, name) {
