@@ -37,7 +37,8 @@ type Row struct {
 	// Symptom lets every problem further up in the table hide this problem.
 	Symptom bool
 	// Text says what was observed. Cure says what that proves to be the right step, and is empty if it proves none.
-	// Both may have names in braces, which New replaces. {manual} stands for Manual.
+	// Both may have names in braces, which New replaces. {manual} stands for Manual. A name of several words
+	// describes prose for the manual, and gets no entry in the finding's Values.
 	Text, Cure string
 	// Manual is the page that says more, such as "docs/repair.md#a-voter-is-slow".
 	Manual string
@@ -73,8 +74,11 @@ func (r *Row) New(values ...any) *Finding {
 	f := &Finding{Code: r.Code, Severity: r.Severity, Manual: r.Manual, Values: map[string]string{}}
 	pairs, names := []string{"{manual}", r.Manual}, r.Names()
 	for i, name := range names[:min(len(names), len(values))] {
-		f.Values[name] = strings.ToValidUTF8(fmt.Sprint(values[i]), "?") // protobuf would not encode it
-		pairs = append(pairs, "{"+name+"}", f.Values[name])
+		value := strings.ToValidUTF8(fmt.Sprint(values[i]), "?") // protobuf would not encode it
+		pairs = append(pairs, "{"+name+"}", value)
+		if !strings.Contains(name, " ") {
+			f.Values[name] = value
+		}
 	}
 	fill := strings.NewReplacer(pairs...)
 	f.Text, f.Cure = fill.Replace(r.Text), fill.Replace(r.Cure)

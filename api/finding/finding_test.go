@@ -9,9 +9,9 @@ import (
 )
 
 func TestNewFillsInTheValues(t *testing.T) {
-	r := Row{Code: "c", Text: "{agent} takes {delay}", Cure: "restart {agent}, or see {manual}", Manual: "docs/x.md"}
-	f := r.New("{delay}\xff", 5)
-	if got, want := Sentence(f), "{delay}? takes 5; restart {delay}?, or see docs/x.md"; got != want {
+	r := Row{Code: "c", Text: "{agent} takes {delay}{some prose}", Cure: "restart {agent}, or see {manual}", Manual: "docs/x.md"}
+	f := r.New("{delay}\xff", 5, " s")
+	if got, want := Sentence(f), "{delay}? takes 5 s; restart {delay}?, or see docs/x.md"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if !maps.Equal(f.Values, map[string]string{"agent": "{delay}?", "delay": "5"}) {

@@ -26,14 +26,10 @@ func (m *MembersAnswer) Add(findings ...*finding.Finding) {
 // Found returns a new list of the answer's findings. Those of a leader of 0.15.0 are its sentences, as they came.
 // m may be nil.
 func (m *MembersAnswer) Found() finding.List {
-	found := finding.List(slices.Clone(m.GetFindings()))
-	said := found.Sentences()
-	for _, f := range slices.Concat(finding.OldOutlook.Each(m.GetOutlook()...), finding.OldWarning.Each(m.GetWarnings()...)) {
-		if !slices.Contains(said, f.Text) {
-			found.Add(f)
-		}
+	if len(m.GetFindings()) > 0 {
+		return slices.Clone(m.Findings)
 	}
-	return found
+	return slices.Concat(finding.OldOutlook.Each(m.GetOutlook()...), finding.OldWarning.Each(m.GetWarnings()...))
 }
 
 // Found returns the problem as a new finding. That of a server of 0.15.0 has its sentence, as it came.
