@@ -19,6 +19,9 @@ const survivorAfter = 30 * time.Second
 func (a *Agent) Problems() finding.List {
 	host, boot := a.hostFindings(), a.bootstrap.Status()
 	list := slices.DeleteFunc(slices.Clone(host), func(f *finding.Finding) bool {
+		if finding.CannotConnect.Is(f) { // it needs a symptom, because a name may have an address that is of no use here
+			return a.leaderReached() != "" || a.ClusterID() == "" && !a.peers.Alone()
+		}
 		return f.Severity != finding.Problem || finding.Certificate.Is(f) && a.leaderReached() != "" // then RestartFails says it
 	})
 	list.Add(a.duplicates.Problem(), a.recovery.RivalProblem(), a.recovery.Doing(), a.member.Problem())

@@ -44,6 +44,9 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 		causes, obstacle = append(causes, a.blockedPorts(members, host)...), a.diskObstacle(members, a.router.Leader().ServerID)
 	}
 	gossip := a.gossipProblem(host)
+	if a.leaderReached() != "" && (len(causes) > 0 || gossip != nil) { // an old connection still carries the locks
+		causes.Add(finding.CannotConnect.From(host))
+	}
 	silent := slices.ContainsFunc(members.Servers, func(m *linkpb.RaftServer) bool { return m.Silent && m.ServerId == a.ServerID() })
 	if outer := finding.OuterAddress.From(host); outer != nil && (gossip != nil || silent) { // behind a NAT it is normal
 		causes = slices.Insert(causes, 0, outer)
@@ -61,6 +64,11 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 		if m.Voter && !m.Counts() && !m.Silent && !m.Stalled { // those two show as missing
 			causes.Add(finding.NotCounted.New(m.Name, m.WhyNotCounted()))
 		}
+		if leaderless && m.Voter && m.Silent {
+			if lost := lostDisk(m, a.cfg.Gossip.Members(), members.Servers, a.ClusterID()); lost != nil {
+				causes, m.Name = append(causes, lost), lost.Values["agent"] // an emptied host knows only the voter's id
+			}
+		}
 		causes.Add(ailments(m, members.StateBytes)...)
 	}
 	causes.Add(a.tenantProblems(members)...)
@@ -70,6 +78,19 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	members.Findings, members.Outlook, members.Warnings = nil, nil, nil
 	members.Add(causes...)
 	return members, obstacle
+}
+
+// lostDisk finds the agent that runs in place of a silent voter, under a new server id. Like raftlock admin recover, it
+// goes by the voter's address only if nobody knows its name.
+func lostDisk(voter *linkpb.RaftServer, agents []membership.Member, servers []*linkpb.RaftServer, clusterID string) *finding.Finding {
+	for _, m := range agents {
+		inPlace := m.Name == voter.Name || voter.Name == voter.ServerId && m.Address == voter.Address
+		votes := slices.ContainsFunc(servers, func(s *linkpb.RaftServer) bool { return s.Voter && s.ServerId == m.ServerID })
+		if inPlace && !votes && !m.Dead && m.ClusterID == clusterID && m.ServerID != "" {
+			return finding.DiskLost.New(m.Name)
+		}
+	}
+	return nil
 }
 
 // ailments says what is wrong with the host of a member that answers.

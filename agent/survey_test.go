@@ -61,3 +61,25 @@ func TestRefusedJoinIsNotBlamedOnTheNetwork(t *testing.T) {
 		}
 	}
 }
+
+func TestLostDisk(t *testing.T) {
+	servers := []*linkpb.RaftServer{{ServerId: "old", Voter: true}, {ServerId: "other", Voter: true}}
+	for what, c := range map[string]struct {
+		known string // the voter's name, or else its id
+		agent membership.Member
+		want  string
+	}{
+		"its name has a new id":         {"a", membership.Member{Name: "a", ServerID: "new", ClusterID: "c"}, "a"},
+		"only its address is known":     {"old", membership.Member{Name: "a", Address: "a:1", ServerID: "new", ClusterID: "c"}, "a"},
+		"another host has its address":  {"a", membership.Member{Name: "b", Address: "a:1", ServerID: "new", ClusterID: "c"}, ""},
+		"it is behind a firewall":       {"a", membership.Member{Name: "a", ServerID: "old", ClusterID: "c"}, ""},
+		"the new agent is gone too":     {"a", membership.Member{Name: "a", ServerID: "new", ClusterID: "c", Dead: true}, ""},
+		"it is in a recovered cluster":  {"a", membership.Member{Name: "a", ServerID: "new", ClusterID: "d"}, ""},
+		"another voter shares its name": {"a", membership.Member{Name: "a", ServerID: "other", ClusterID: "c"}, ""},
+	} {
+		voter := &linkpb.RaftServer{ServerId: "old", Name: c.known, Address: "a:1"}
+		if got := lostDisk(voter, []membership.Member{c.agent}, servers, "c"); got.GetValues()["agent"] != c.want {
+			t.Errorf("%s: %v", what, got)
+		}
+	}
+}

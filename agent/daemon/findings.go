@@ -8,6 +8,9 @@ func (d *Daemon) findings() func() finding.List {
 	return func() finding.List {
 		list := d.problems.List()
 		list.Add(loopback, outer, d.certificateRefused(), d.trust.ExpiringCA(), d.pool.UDPProblem(), d.pool.LookupProblem())
+		if err := d.trust.Shortage(); err != nil && !finding.AddressLost.In(list) { // a lost address causes the same error
+			list.Add(finding.CannotConnect.New(err))
+		}
 		list.Add(finding.JoinFailed.Each(d.pool.JoinProblem())...)
 		return list
 	}

@@ -59,6 +59,11 @@ var (
 		Hides: []string{"no_answer", "silent_member", "unlinked_member", "not_in_gossip", "udp", "own_loopback", "loopback", "outer_address", "voters_down"},
 		Text:  "this host no longer has the address {address}, so other agents cannot connect to it: {cause}",
 	})
+	CannotConnect = row(Row{
+		Code: "cannot_connect", Severity: Problem, Manual: "docs/repair.md#a-connection-fails",
+		Hides: []string{"no_answer", "silent_member", "unlinked_member", "not_in_gossip", "udp", "own_loopback", "loopback", "outer_address", "voters_down"},
+		Text:  "this host cannot open connections: {error}", Cure: "the cluster may work without it; see {manual}",
+	})
 	Certificate = row(Row{
 		Code: "certificate", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/operate.md#keys-and-certificates",
 		Text: "new connections with other agents fail: {error}",
@@ -218,6 +223,15 @@ var (
 	DiskRefuses = row(Row{
 		Code: "disk_refuses", Severity: Outlook, Hides: []string{"disk_nearly_full"}, Manual: "docs/operate.md#the-disk-refuses-writes",
 		Text: "the disk of {agent} refuses writes: {error}",
+	})
+	DiskLost = row(Row{
+		Code: "disk_lost", Severity: Outlook, Hides: []string{"voters_down", "majority_may_be_lost"}, Manual: "docs/recover.md#when-the-majority-is-lost",
+		Text: "{agent} has lost its disk: its agent runs with a new data directory, and cannot vote",
+		Cure: "if the disk is only not mounted, stop that agent, mount it, and start the agent; otherwise see {manual}",
+	})
+	SnapshotUnreadable = row(Row{
+		Code: "snapshot_unreadable", Severity: Outlook, Manual: "docs/repair.md#the-leader-cannot-read-its-snapshot",
+		Text: "the leader {agent} cannot read its snapshot from its own disk, so a follower cannot catch up: {error}",
 	})
 	DiskNearlyFull = row(Row{
 		Code: "disk_nearly_full", Severity: Outlook, Manual: "docs/repair.md#a-disk-is-nearly-full",

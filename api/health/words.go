@@ -3,8 +3,10 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
@@ -17,11 +19,17 @@ func summary(s *api.StatusResponse, v Verdict) string {
 	if len(gone) > 0 {
 		missing = " (missing: " + list(gone) + ")"
 	}
+	if lost := agentsWith(s, finding.DiskLost); len(lost) == 1 {
+		missing += "; " + lost[0] + " has lost its disk"
+	} else if len(lost) > 1 {
+		missing += "; " + list(lost) + " have lost their disks"
+	}
 	switch v.Worst() {
 	case NoCluster:
 		return cmp.Or(s.GetDoing(), "this agent belongs to no cluster yet")
 	case Problem:
 		switch rest := v[1:]; {
+		case finding.CannotConnect.In(s.Findings) && !s.HasQuorum: // it cannot tell who is missing
 		case s.Reach == api.Reason_REASON_NO_QUORUM, s.Reach == api.Reason_REASON_NO_LEADER:
 			return Unreachable(s.Reach) + missing + "; " + s.Doing
 		case rest.Degraded(): // a problem can last for weeks, and must not hide a missing voter
@@ -47,7 +55,7 @@ func summary(s *api.StatusResponse, v Verdict) string {
 	case SlowVoter:
 		return "slow disk or CPU on " + list(voters(s, (*api.Node).GetSlow))
 	case LowOnSpace:
-		return "little disk space on " + list(lowOnSpace(s))
+		return cmp.Or(diskFaults(s), "little disk space on "+list(lowOnSpace(s)))
 	case NotCounted:
 		names := voters(s, isNotCounted)
 		return fmt.Sprintf("%d of %d voters not counted: %s", len(names), len(all), list(names))
@@ -72,7 +80,13 @@ func fullText(s *api.StatusResponse) string {
 		cure = ", so new locks are refused; free disk space"
 	}
 	short, gone := lowOnSpace(s), voters(s, isMissing)
-	switch {
+	switch faults := diskFaults(s); {
+	case faults != "" && s.GetStateMaxBytes() == 0:
+		return "too few voters can store new locks: " + faults
+	case faults != "": // the others are a majority, and are full
+		return "too few voters can store new locks: " + faults + "; release locks, or free disk space"
+	case len(short) == 0 && s.GetStateMaxBytes() == 0:
+		return "too few voters can store new locks: their disks are full, or refuse writes"
 	case len(short) == 0: // a brief status names no voters
 		return "too few voters have disk space" + cure
 	case len(short) == len(voters(s, anyNode)):
@@ -81,6 +95,31 @@ func fullText(s *api.StatusResponse) string {
 		return "too few voters have disk space (short of space: " + list(short) + "; missing: " + list(gone) + ")" + cure
 	}
 	return "too few voters have disk space (short of space: " + list(short) + ")" + cure
+}
+
+// diskFaults says what is wrong with the voters' disks, if one of them refuses writes. Otherwise it returns "".
+func diskFaults(s *api.StatusResponse) string {
+	var texts []string
+	short := lowOnSpace(s)
+	for _, f := range s.GetFindings() {
+		if i := slices.Index(short, f.Values["agent"]); i >= 0 && finding.DiskRefuses.Is(f) {
+			texts, short = append(texts, f.Text), slices.Delete(short, i, i+1)
+		}
+	}
+	if len(texts) > 0 && len(short) > 0 {
+		texts = append(texts, "little disk space on "+list(short))
+	}
+	return strings.Join(texts, "; ")
+}
+
+// agentsWith names the agents about which the status has a kind of finding.
+func agentsWith(s *api.StatusResponse, kind *finding.Row) (names []string) {
+	for _, f := range s.GetFindings() {
+		if kind.Is(f) {
+			names = append(names, f.Values["agent"])
+		}
+	}
+	return names
 }
 
 // voters names the voters for which is returns true.

@@ -3,6 +3,7 @@ package health
 import (
 	"testing"
 
+	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
@@ -22,7 +23,14 @@ func TestSummary(t *testing.T) {
 		{"+f-", &api.StatusResponse{StateMaxBytes: new(uint64(0))}, "too few voters have disk space (short of space: n2; missing: n3)" + refused + "free disk space"},
 		{"+ff", &api.StatusResponse{StateMaxBytes: new(uint64(9))}, "too few voters have disk space (short of space: n2, n3)" + refused + "release locks, or free disk space"},
 		{"fff", &api.StatusResponse{StateMaxBytes: new(uint64(9))}, "the voters' disks are full" + refused + "release locks, or free disk space"},
-		{"", &api.StatusResponse{StateMaxBytes: new(uint64(0))}, "too few voters have disk space" + refused + "free disk space"},
+		{"", &api.StatusResponse{StateMaxBytes: new(uint64(0))}, "too few voters can store new locks: their disks are full, or refuse writes"},
+		{"f", &api.StatusResponse{StateMaxBytes: new(uint64(0)), Findings: finding.List{finding.DiskRefuses.New("n1", "read-only file system")}},
+			"too few voters can store new locks: the disk of n1 refuses writes: read-only file system"},
+		{"+ff", &api.StatusResponse{StateMaxBytes: new(uint64(0)), Findings: finding.List{finding.DiskRefuses.New("n3", "input/output error")}},
+			"too few voters can store new locks: the disk of n3 refuses writes: input/output error; little disk space on n2"},
+		{"+--", &api.StatusResponse{Reach: api.Reason_REASON_NO_QUORUM, Findings: finding.DiskLost.Each("n2", "n3")},
+			Unreachable(api.Reason_REASON_NO_QUORUM) + " (missing: n2, n3); n2, n3 have lost their disks; holds stay valid to their deadlines"},
+		{"+--", &api.StatusResponse{Reach: api.Reason_REASON_NO_QUORUM, Doing: "no port", Findings: finding.CannotConnect.Each("no port")}, "no port"},
 	} {
 		s := c.status
 		s.ClusterId, s.HasQuorum, s.StateBytes = "c", s.Reach == api.Reason_REASON_UNSPECIFIED, 9

@@ -39,7 +39,7 @@ func TestHeadline(t *testing.T) {
 		{"on a detour", &api.StatusResponse{QuorumSize: 2, Starting: "no direct path to the leader a at a:1", Behind: 9, Nodes: agents(2, 1)},
 			Degraded, "No direct path to the leader a at a:1; stop no other host.", "Locks work. raftlock"},
 		{"full", &api.StatusResponse{QuorumSize: 2, StateBytes: 5, StateMaxBytes: new(uint64(5)), Nodes: agents(3, 0)}, Down, down, "release locks"},
-		{"no room at all", &api.StatusResponse{QuorumSize: 2, StateBytes: 5, StateMaxBytes: new(uint64(0)), Nodes: agents(3, 0)}, Down, down, "refused; free disk space"},
+		{"no room at all", &api.StatusResponse{QuorumSize: 2, StateBytes: 5, StateMaxBytes: new(uint64(0)), Nodes: agents(3, 0)}, Down, down, "their disks are full, or refuse writes"},
 		{"a problem", &api.StatusResponse{Doing: "a restart would fail"}, Degraded, "This agent needs repair.", "A restart would fail."},
 		{"not ready, no leader", &api.StatusResponse{Doing: "waiting for more agents"}, Down, down, "Waiting for more agents."},
 		{"drained", &api.StatusResponse{QuorumSize: 2, Draining: true, Nodes: agents(3, 0)}, Down, down, "This agent is being drained"},

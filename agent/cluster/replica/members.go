@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/leader"
 	"github.com/raftlock/raftlock/agent/cluster/vitals"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -20,6 +21,9 @@ func (s *Server) Members() *linkpb.MembersAnswer {
 	out := l.members()
 	l.manager.Describe(out)
 	out.Add(s.preferenceOutlook(l, out), l.KeptOutlook())
+	if err := l.leadership.Node().UnreadableSnapshot(); err != nil {
+		out.Add(finding.SnapshotUnreadable.New(s.cfg.Name, err))
+	}
 	return out
 }
 
