@@ -44,7 +44,7 @@ var decisions = []struct{ why, fields string }{
 	{"the tenant may know the cluster's leader, and its own entry",
 		"Welcome: refusal version server_id term leader_address tenant; TenantWelcome: detail cluster_id no_quorum tenant agent prefixes links expires;" +
 			"TenantUse: name sidecars sidecars_max memory_bytes memory_bytes_max requests_per_second_max requests refusals token_in_file_unknown"},
-	{"hidden, with all that it contains", "BeatAnswer: applied membership mark awaits behind rival; QueryAnswer: counts"},
+	{"hidden, with all that it contains", "Welcome: first_prefixes; BeatAnswer: applied membership mark awaits behind rival; QueryAnswer: counts"},
 	{"hidden if the lock is foreign", "LockHolder: waits_for waits_for_owner"},
 	{"hidden if the holder or waiter is foreign", "Proposed: holder_pid; LockInfo: permits; LockHolder: pid permits; LockWaiter: pid command"},
 	{"shows only how busy the cluster is", "BeatAnswer: links; Proposed: applied replication_nanos queued_nanos; QueryAnswer: index next_session; LockChanges: position missed applied since_unix_nanos; Position: index number; LockWaiter: arrival"},
