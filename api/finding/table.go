@@ -301,13 +301,13 @@ var (
 		Text: "the cluster stops if machine {machines} fails, until all voters count again",
 	})
 	OneVoter = row(Row{
-		Code: "one_voter", Severity: Warning, Manual: "docs/hosts.md#set-the-number-of-voters",
+		Code: "one_voter", Severity: Outlook, Manual: "docs/hosts.md#set-the-number-of-voters",
 		Text: "the cluster stops if {agent} fails: it is to have 1 voter, and a standby cannot take over without a majority",
 		Cure: "run raftlock admin voters 3",
 	})
 	OneVoterOfTwo = OneVoter.or(OneVoter.Text, "add a third host that may vote, and run raftlock admin voters 3")
 	SlowFailover  = row(Row{
-		Code: "slow_failover", Severity: Warning, Manual: "docs/ttl.md",
+		Code: "slow_failover", Severity: Outlook, Manual: "docs/ttl.md",
 		Text: "{agents}: with --heartbeat-interval {interval}, a failover can take {failover}, which puts locks with the default TTL of {ttl} at risk",
 		Cure: "lower it to {limit} or less, or use TTLs of at least {safe TTL}",
 	})
