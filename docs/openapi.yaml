@@ -550,7 +550,7 @@ components:
           type: array
           items: {$ref: "#/components/schemas/Node"}
         findings:
-          description: What this agent has found, with the most urgent problem first. Absent if there is nothing.
+          description: What this agent has found, with the most urgent problem first. Absent if there is nothing. Over TCP, findings that name a lock or its user are left out.
           type: array
           items: {$ref: "#/components/schemas/Finding"}
     Finding:

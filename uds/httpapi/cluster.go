@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/raftlock/raftlock/api/finding"
@@ -59,7 +60,11 @@ func (h *Handler) info(w http.ResponseWriter, r *http.Request) {
 		refuse(w, err)
 		return
 	}
-	answer(w, http.StatusOK, infoOf(st))
+	info := infoOf(st)
+	if h.c.TCP { // every user of the host can connect, also one from whom the policy hides locks and their holders
+		info.Findings = slices.DeleteFunc(info.Findings, func(f findingInfo) bool { return f.Values["lock"] != "" || f.Values["user"] != "" })
+	}
+	answer(w, http.StatusOK, info)
 }
 
 // clusterInfo is the answer of /cluster/info. Its field names are fixed (design section

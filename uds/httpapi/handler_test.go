@@ -225,6 +225,18 @@ func TestOtherPaths(t *testing.T) {
 	}
 }
 
+func TestFindingsOverTCPNameNoLockOrUser(t *testing.T) {
+	c := config(&fake{answer: &api.StatusResponse{Findings: finding.List{
+		finding.TenantsLeftovers.New("shop", 1, "bank/secret"), finding.DiskHangs.New("n1"), finding.KeptLocks.New("1 MiB", "2 MiB", "uid:7", 3),
+	}}})
+	for _, c.TCP = range []bool{true, false} {
+		body := ask(c, http.MethodGet, "http://localhost/cluster/info", "", nil).Body.String()
+		if !strings.Contains(body, finding.DiskHangs.Code) || strings.Contains(body, "bank/secret") == c.TCP || strings.Contains(body, "uid:7") == c.TCP {
+			t.Errorf("TCP is %v: %s", c.TCP, body)
+		}
+	}
+}
+
 func TestMethods(t *testing.T) {
 	for _, c := range []struct{ method, target, allow string }{
 		{http.MethodPost, "/locks/x", "GET, HEAD"},
