@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/pflag"
@@ -41,7 +42,7 @@ func (f *flags) findService(settingsFile string) *service {
 		maps.Copy(packaged, unit)
 		unit = packaged
 	}
-	if !f.isForUnit(settingsFile) || f.opt.InContainer && !systemdRuns() || len(unit["AmbientCapabilities"]) > 0 {
+	if !f.isForUnit(settingsFile) || f.opt.InContainer && !systemdRuns() || slices.ContainsFunc(unit.words("AmbientCapabilities"), mayOverrideModes) {
 		return nil
 	}
 	who, err := credentialOf(unit)
@@ -55,6 +56,11 @@ func (f *flags) findService(settingsFile string) *service {
 		}
 	}
 	return s
+}
+
+// mayOverrideModes reports whether a word of AmbientCapabilities= may give access to any file. "~" means "all but".
+func mayOverrideModes(capability string) bool {
+	return strings.HasPrefix(capability, "~") || strings.Contains(strings.ToUpper(capability), "CAP_DAC_")
 }
 
 // stateFiles are the files in the data directory that an agent changes in place.

@@ -61,6 +61,8 @@ func TestCheckFailsIfTheServiceCannotUseAFile(t *testing.T) {
 		{name: "root's file in the data directory", settings: "data-dir: " + root + "/data", denied: rootsLog},
 		{name: "a drop-in with root", settings: "policy-file: " + closed, dropIn: "User=root"},
 		{name: "a drop-in without a user", settings: "policy-file: " + closed, dropIn: "User="},
+		{name: "a capability for files", settings: "policy-file: " + closed, dropIn: "AmbientCapabilities=CAP_DAC_OVERRIDE"},
+		{name: "a capability for ports", settings: "policy-file: " + closed, dropIn: "AmbientCapabilities=CAP_NET_BIND_SERVICE", denied: closed},
 		{name: "a file of another group", settings: "policy-file: " + forGroup, denied: forGroup},
 		{name: "a drop-in with that group", settings: "policy-file: " + forGroup, dropIn: "SupplementaryGroups=root"},
 	} {
