@@ -127,16 +127,25 @@ func (n *neededFiles) open() []neededFile {
 type notedSnapshots struct {
 	raft.SnapshotStore
 	dir    string
+	opened fs.FileInfo // the parent of dir, when the stores were opened
 	needed *neededFiles
 }
 
 // noteSnapshots notes the newest snapshot in store, and returns a store that notes later ones.
-func (n *neededFiles) noteSnapshots(dir string, store raft.SnapshotStore) (raft.SnapshotStore, error) {
+func (n *neededFiles) noteSnapshots(dir string, opened fs.FileInfo, store raft.SnapshotStore) (raft.SnapshotStore, error) {
 	kept, err := store.List()
 	if len(kept) > 0 {
 		n.noteSnapshot(filepath.Join(dir, kept[0].ID))
 	}
-	return notedSnapshots{store, dir, n}, err
+	return notedSnapshots{store, dir, opened, n}, err
+}
+
+// replaced reports whether other stores have taken the place of these, as on a disk that was mounted late. A snapshot
+// that is written there would pass for theirs, and push out their own.
+func (s notedSnapshots) replaced() bool {
+	parent := filepath.Dir(s.dir)
+	now, err := os.Stat(parent)
+	return err == nil && !os.SameFile(now, s.opened) && closedFile(filepath.Join(parent, "raft.db")).info != nil
 }
 
 func (s notedSnapshots) Create(version raft.SnapshotVersion, index, term uint64,

@@ -90,3 +90,31 @@ func TestCheckFilesFollowsNewSnapshots(t *testing.T) {
 		t.Errorf("without the newest snapshot: %v", faults)
 	}
 }
+
+// A leader that finds its snapshot missing writes a new one, but only where no other data is.
+func TestNoSnapshotIsWrittenAmongOtherData(t *testing.T) {
+	dir, other := storesOf(t, 21), storesOf(t, 21)
+	s, err := OpenStores(dir, testLog())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	r := &Raft{cfg: Config{Snapshots: s.Snapshots}}
+	for _, step := range []struct {
+		name    string
+		change  func() error
+		refused bool
+	}{
+		{"unchanged", func() error { return nil }, false},
+		{"moved away", func() error { return os.Rename(dir, filepath.Join(t.TempDir(), "away")) }, false},
+		{"empty", func() error { return os.Mkdir(dir, 0o700) }, false},
+		{"replaced", func() error { return errors.Join(os.Remove(dir), os.Rename(other, dir)) }, true},
+	} {
+		if err := step.change(); err != nil {
+			t.Fatal(err)
+		}
+		if got := r.diskRefusesSnapshot(); got != step.refused {
+			t.Errorf("%s: the snapshot is postponed: %v, want %v", step.name, got, step.refused)
+		}
+	}
+}

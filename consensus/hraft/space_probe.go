@@ -55,8 +55,11 @@ func faultOf(dir string, err error) error {
 	return errors.Unwrap(err) // without the name of the test's file
 }
 
-// diskRefusesSnapshot reports whether a snapshot is known to fail.
+// diskRefusesSnapshot reports whether a snapshot is known to fail, or would end up among another server's data.
 func (r *Raft) diskRefusesSnapshot() bool {
+	if files, ok := r.cfg.Snapshots.(notedSnapshots); ok && files.replaced() {
+		return true
+	}
 	if r.cfg.Space == nil {
 		return false
 	}

@@ -110,7 +110,7 @@ func OpenStores(dir string, log *slog.Logger) (*Stores, error) {
 		s.Snapshots, err = readSnapshots(snapshots, s.Snapshots, s.Logs, log)
 	}
 	if err == nil {
-		s.Snapshots, err = needed.noteSnapshots(snapshots, s.Snapshots)
+		s.Snapshots, err = needed.noteSnapshots(snapshots, opened, s.Snapshots)
 	}
 	if err == nil {
 		returnToJournal(dir)
