@@ -23,8 +23,8 @@ func (e *joinError) Unwrap() error { return e.err }
 
 // simplifyJoinError makes one plain line of memberlist's error, which is a list with one entry.
 func simplifyJoinError(err error) error {
-	// memberlist keeps only the text of the cause. It refuses a known kind of message that is no state itself.
-	if err != nil && (strings.Contains(err.Error(), errNotGossip.Error()) || strings.Contains(err.Error(), "invalid msgType")) {
+	// memberlist itself refuses a known kind of message that is no state, and has no value for that error.
+	if err != nil && strings.Contains(err.Error(), "invalid msgType") {
 		return errNotGossip
 	}
 	return cmp.Or(errors.Unwrap(err), err)

@@ -138,7 +138,7 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 		t.noteJoinError(a, err)
 		return nil, err
 	}
-	return &screenedConn{Conn: &conn{Conn: c, transport: t, to: a, release: context.AfterFunc(t.running, func() { c.Close() })}}, nil
+	return &conn{Conn: &screenedConn{Conn: c}, transport: t, to: a, release: context.AfterFunc(t.running, func() { c.Close() })}, nil
 }
 
 // noteJoinError stores err if it is that of a join. Joins are the only dials without a node name.
@@ -194,10 +194,10 @@ type conn struct {
 	release   func() bool
 }
 
-// Read also records an error that shows that the peer belongs to another cluster.
+// Read also records an error that shows that the peer belongs to another cluster, or is no agent.
 func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if err != nil && c.transport.isForeign(err) {
+	if err != nil && (c.transport.isForeign(err) || errors.Is(err, errNotGossip)) {
 		c.transport.noteJoinError(c.to, err)
 	}
 	return n, err

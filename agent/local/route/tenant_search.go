@@ -6,7 +6,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net"
-	"strings"
 	"sync"
 	"time"
 
@@ -31,15 +30,6 @@ type attempt struct {
 	conn    link.UpConn
 	welcome *linkpb.Welcome
 	err     error
-}
-
-// failure returns the text of the attempt's error with the address as it was given, because the error of a dial has
-// only the IP address to which a name has resolved.
-func (a *attempt) failure() string {
-	if text := a.err.Error(); strings.Contains(text, a.address) {
-		return text
-	}
-	return a.address + ": " + a.err.Error()
 }
 
 // silentLink is the link that stays open during a search, because its leader may answer again.
@@ -196,7 +186,7 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 	case w == nil:
 		s.unreached++
 		if s.unreached >= len(s.cfg.Join) {
-			detail = cmp.Or(s.unresolved, "cannot reach the servers: "+a.failure()+portAdvice(a.address))
+			detail = cmp.Or(s.unresolved, "cannot reach the servers: "+a.err.Error()+portAdvice(a.address))
 		} else if s.refused > 0 {
 			break // one dead server does not outweigh a refusal by the others
 		}
