@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"net/netip"
 
 	"github.com/raftlock/raftlock/api/finding"
@@ -43,20 +42,19 @@ func (a *Agent) whyApart(host finding.List) string {
 	return finding.Sentence(cause)
 }
 
-// joinAdvice says what to check if this member of a cluster sees no other agent.
-func (a *Agent) joinAdvice(host finding.List) string {
+// whyIsolated returns the finding for a member of a cluster that sees no other agent. cause is that of whyApart.
+func (a *Agent) whyIsolated(cause string, host finding.List) *finding.Finding {
+	if cause != "" {
+		return finding.IsolatedBecause.New(cause)
+	}
+	failed := finding.Sentence(finding.JoinFailed.From(host))
+	if failed == "" {
+		return finding.Isolated.New()
+	}
 	if targets := a.cfg.Bootstrap.ForeignTargets; targets != nil {
 		if refusing, _ := targets(); len(refusing) > 0 { // they answer, so the network works
-			return cmp.Or(finding.Sentence(finding.JoinFailed.From(host)), checkJoin)
+			return finding.IsolatedBecause.New(failed)
 		}
 	}
-	return withFailedJoin(checkJoin, host)
-}
-
-// withFailedJoin appends to advice why the last join failed, if one did.
-func withFailedJoin(advice string, host finding.List) string {
-	if why := finding.JoinFailed.From(host); why != nil {
-		return advice + "; " + finding.Sentence(why)
-	}
-	return advice
+	return finding.IsolatedJoinFailed.New(failed)
 }

@@ -42,7 +42,7 @@ func (a *Agent) awaitsDirectLink() string {
 	if leader.Relay == "" {
 		return ""
 	}
-	return "waiting until this agent reaches the leader at " + leader.Address + " without a detour"
+	return finding.AwaitsDirectLink.New(leader.Address).Text
 }
 
 // detour returns the leader of this agent's detour; its Relay is "" if there is none. A detour lasts until a direct

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -28,7 +27,7 @@ func (a *Agent) Problems() finding.List {
 	if a.ClusterID() == "" {
 		list.Add(finding.NoCluster.Each(a.whyNoCluster(boot, host))...)
 	} else if a.isolated() {
-		list.Add(finding.Isolated.New(cmp.Or(a.whyApart(host), a.joinAdvice(host))))
+		list.Add(a.whyIsolated(a.whyApart(host), host))
 	}
 	if len(boot.Clusters) > 1 {
 		list.Add(finding.TwoClusters.New(strings.Join(boot.Clusters, " ")))
@@ -48,7 +47,10 @@ func (a *Agent) whyNoCluster(boot membership.Status, host finding.List) string {
 	if cause := a.whyApart(host); cause != "" {
 		doing += "; " + cause
 	} else if a.cfg.Joins && a.peers.Alone() {
-		doing += withFailedJoin(findsNobody, host)
+		doing += "; " + finding.FindsNobody.Text
+		if failed := finding.JoinFailed.From(host); failed != nil {
+			doing += "; " + finding.Sentence(failed)
+		}
 	}
 	return doing
 }

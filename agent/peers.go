@@ -7,13 +7,6 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// checkJoin is the cause of finding.Isolated if no cause is known.
-const checkJoin = "check the network, and that --join names a host that runs"
-
-// findsNobody is appended to the status of a new agent whose join hosts do not answer. Without this
-// hint, the operator might start more new agents or change --initial, and get a second cluster.
-const findsNobody = "; sees no other agent: if the cluster exists already, check that --join names a host of it that runs"
-
 // newPeers makes the part that remembers the addresses of other agents.
 func (a *Agent) newPeers(self membership.Self) *membership.Peers {
 	return membership.NewPeers(membership.PeersConfig{

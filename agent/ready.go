@@ -3,6 +3,7 @@ package agent
 import (
 	"sync"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry"
 )
@@ -29,7 +30,7 @@ func (s *startup) waitsFor() string {
 	case s.over:
 		return ""
 	case s.awaits == "":
-		return "waiting for a leader"
+		return finding.AwaitsLeader.Text
 	}
 	return s.awaits
 }
@@ -40,7 +41,7 @@ func (a *Agent) awaitsPaths(b *linkpb.BeatAnswer) string {
 	if b.Membership == linkpb.Membership_MEMBERSHIP_NONE || !a.raft.TriesPaths() || a.Leading() || a.raft.Role() != telemetry.Voter {
 		return ""
 	}
-	return "waiting until this voter and the other followers can connect to each other"
+	return finding.AwaitsPaths.Text
 }
 
 // Starting says why this agent is not ready yet. The result is "" for good once the leader has

@@ -52,11 +52,14 @@ func TestFailedAuthenticationIsNotBlamedOnTheFirewall(t *testing.T) {
 }
 
 func TestRefusedJoinIsNotBlamedOnTheNetwork(t *testing.T) {
-	const failed = "the last join failed"
-	for want, refusing := range map[string][]string{checkJoin + "; " + failed: nil, failed: {"a:1: another key"}} {
+	const alone, failed = "sees no other agent, and the cluster may work without this host", "the last join of a:1 failed (no luck)"
+	for want, refusing := range map[string][]string{
+		alone + "; check the network, and that --join names a host that runs; " + failed: nil,
+		alone + ": " + failed: {"a:1: another key"},
+	} {
 		a := new(Agent)
 		a.cfg.Bootstrap.ForeignTargets = func() ([]string, bool) { return refusing, true }
-		if got := a.joinAdvice(finding.JoinFailed.Each(failed)); got != want {
+		if got := finding.Sentence(a.whyIsolated("", finding.List{finding.JoinFailed.New("a:1", "no luck")})); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -3,12 +3,12 @@ package gossip
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"strings"
 	"syscall"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/shortage"
 )
 
@@ -30,31 +30,30 @@ func simplifyJoinError(err error) error {
 	return cmp.Or(errors.Unwrap(err), err)
 }
 
-// JoinProblem says why the last attempt to join a target failed, or returns "" if none did.
-func (p *Pool) JoinProblem() string {
+// JoinProblem says why the last attempt to join a target failed, or returns nil if none did.
+func (p *Pool) JoinProblem() *finding.Finding {
 	t, failed := p.failedJoin()
 	if failed == nil {
-		return ""
+		return nil
 	}
-	if outsideValidity(failed) {
-		return fmt.Sprintf("the last join of %s failed (%s)", t.describe(failed.at), failed)
-	}
-	if p.isForeign(failed) {
+	target, port := t.describe(failed.at), p.usualPort()
+	switch otherPort := failed.at.Port() != port; {
+	case outsideValidity(failed), shortage.Is(failed):
+	case p.isForeign(failed):
 		// It may be a host of this cluster with a newer key. The log and ForeignTargets have the long text.
-		return fmt.Sprintf("the last join of %s failed (it answers, but the handshake fails: compare keys and certificates)",
-			t.describe(failed.at))
+		return finding.JoinRefused.New(target)
+	case otherPort && t.isName():
+		return finding.JoinNameOtherPort.New(target, failed, port)
+	case otherPort:
+		return finding.JoinOtherPort.New(target, failed, port)
+	case !hostIsSilent(failed) && t.isName():
+		return finding.JoinNamePort.New(target, failed, port)
+	case !hostIsSilent(failed):
+		return finding.JoinPort.New(target, failed, port)
+	case t.isName():
+		return finding.JoinName.New(target, failed)
 	}
-	text := fmt.Sprintf("the last join of %s failed (%s)", t.describe(failed.at), failed)
-	if shortage.Is(failed) {
-		return text
-	}
-	if t.isName() {
-		text += "; check the addresses to which that name resolves"
-	}
-	if failed.at.Port() != p.usualPort() || !hostIsSilent(failed) {
-		text += "; " + p.portHint(failed.at)
-	}
-	return text
+	return finding.JoinFailed.New(target, failed)
 }
 
 // hostIsSilent reports whether nothing has answered at an address, so that nothing points to a wrong port.
@@ -96,12 +95,3 @@ func (p *Pool) failedJoin() (found target, err *joinError) {
 
 // usualPort returns the port of a join target that names none.
 func (p *Pool) usualPort() uint16 { return p.cfg.portOf(target{}) }
-
-// portHint says which port a join target needs.
-func (p *Pool) portHint(at netip.AddrPort) string {
-	hint := fmt.Sprintf("--join takes the other agent's gossip port (%d if you give none)", p.usualPort())
-	if at.Port() != p.usualPort() {
-		hint += ", not the peer port that status lists"
-	}
-	return hint
-}

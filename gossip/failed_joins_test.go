@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 func TestFailedJoinIsExplained(t *testing.T) {
@@ -37,7 +39,7 @@ func TestFailedJoinIsExplained(t *testing.T) {
 				return errors.New("no luck")
 			}).run(t.Context())
 			time.Sleep(time.Second)
-			if got := pool.JoinProblem(); got != want {
+			if got := finding.Sentence(pool.JoinProblem()); got != want {
 				t.Errorf("--join %s: got %q, want %q", join, got, want)
 			}
 			if n := log.count("level=WARN", hint); n != 1 {
@@ -45,7 +47,7 @@ func TestFailedJoinIsExplained(t *testing.T) {
 			}
 			repaired.Store(true)
 			time.Sleep(time.Minute)
-			if got := pool.JoinProblem(); got != "" {
+			if got := finding.Sentence(pool.JoinProblem()); got != "" {
 				t.Errorf("--join %s: got %q after a successful join", join, got)
 			}
 		})
@@ -69,7 +71,7 @@ func TestAWrongKeyIsNotBlamedOnThePort(t *testing.T) {
 				return errors.New("no luck")
 			}).run(t.Context())
 			time.Sleep(time.Second)
-			if got := pool.JoinProblem(); !strings.HasSuffix(got, "(it answers, but the handshake fails: compare keys and certificates)") {
+			if got := finding.Sentence(pool.JoinProblem()); !strings.HasSuffix(got, "(it answers, but the handshake fails: compare keys and certificates)") {
 				t.Errorf("--join %s: got %q", join, got)
 			}
 		})
@@ -98,7 +100,7 @@ func TestFailedJoinNamesWhatTheUserWrote(t *testing.T) {
 			}
 			go newJoiner(pool, func(string) error { return cause }).run(t.Context())
 			time.Sleep(time.Second)
-			if got := pool.JoinProblem(); got != want {
+			if got := finding.Sentence(pool.JoinProblem()); got != want {
 				t.Errorf("got %q, want %q", got, want)
 			}
 			if n := log.count("level=WARN", "locks.example"); n != 1 {

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/shortage"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
@@ -237,8 +238,8 @@ func (j *joiner) warnUnreachable(err error) {
 	attrs := []any{slog.Int("targets", len(j.pool.targets)), slog.Any(key.Error, err)}
 	if port := j.pool.cfg.Port; port != 0 && port != defaultPort && !shortage.Is(err) && slices.ContainsFunc(j.pool.targets, func(t target) bool { return t.port == 0 }) {
 		attrs = append(attrs, slog.String("hint", fmt.Sprintf("a --join without a port means port %d, as this agent's --gossip-port; write host:port if the other has another one", port)))
-	} else if problem := j.pool.JoinProblem(); problem != "" {
-		attrs = append(attrs, slog.String("hint", problem))
+	} else if problem := j.pool.JoinProblem(); problem != nil {
+		attrs = append(attrs, slog.String("hint", finding.Sentence(problem)))
 	}
 	attrs = append(attrs, slog.Any("join", j.pool.cfg.Join))
 	j.pool.log.Warn("no --join address answers and no other agent is known: retrying", attrs...)

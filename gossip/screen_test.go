@@ -17,6 +17,8 @@ import (
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/memberlist"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 const (
@@ -197,5 +199,5 @@ func TestAnswerIsScreened(t *testing.T) {
 		}
 	}()
 	r := run(t, testConfig("a", newIP(), peer.Addr().String()))
-	eventually(t, "the state is refused", func() bool { return strings.Contains(r.JoinProblem(), "has 1 protocol versions") })
+	eventually(t, "the state is refused", func() bool { return strings.Contains(finding.Sentence(r.JoinProblem()), "has 1 protocol versions") })
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 // expiredError is like the error of package trust for an expired certificate.
@@ -26,7 +28,7 @@ func TestAnExpiredCertificateIsNotBlamedOnAnotherCluster(t *testing.T) {
 		}
 		go newJoiner(pool, func(string) error { return expiredError{cfg.ErrForeign} }).run(t.Context())
 		time.Sleep(10 * time.Second)
-		if got := pool.JoinProblem(); !strings.HasSuffix(got, "(the certificate expired)") {
+		if got := finding.Sentence(pool.JoinProblem()); !strings.HasSuffix(got, "(the certificate expired)") {
 			t.Errorf("got %q", got)
 		}
 		if log.count("level=WARN", "a certificate has expired") != 1 || log.count("does not belong") > 0 {

@@ -123,7 +123,7 @@ func (d *Daemon) followAddress(ctx context.Context, list func(bind string) ([]ne
 		case <-chore.After(addressCheckInterval):
 		}
 		wasLost := choice.lost
-		next, cure := choice.next()
+		next, ifLost := choice.next()
 		if choice.lost != wasLost {
 			d.markAddressLost(choice.lost)
 		}
@@ -135,9 +135,9 @@ func (d *Daemon) followAddress(ctx context.Context, list func(bind string) ([]ne
 			}
 			return fmt.Errorf("%w: --bind %s was %s, and is now %s", ErrNewAddress, d.follows, bind, next)
 		case hostLacks(bind):
-			lost = finding.AddressLost.New(bind, cure)
+			lost = ifLost
 		case advertised != bind && advertisesOwn && hostLacks(advertised):
-			lost = finding.AddressLost.New(advertised, "change --advertise, and restart the agent")
+			lost = finding.AdvertisedLost.New(advertised)
 		}
 		if lost != nil && !finding.AddressLost.In(d.problems.List()) {
 			d.log.Error("this host has lost the agent's address", "reason", finding.Sentence(lost))
@@ -159,32 +159,32 @@ type addressChoice struct {
 	lost bool
 }
 
-// next returns the address that the agent should have now. If that is the current one, cure says what to do
+// next returns the address that the agent should have now. If that is the current one, ifLost is the finding
 // in case the host has lost it.
-func (c *addressChoice) next() (_ netip.Addr, cure string) {
+func (c *addressChoice) next() (_ netip.Addr, ifLost *finding.Finding) {
 	if c.follows == "" {
-		return c.current, "set --bind to the new address, or to an interface or subnet, and restart the agent"
+		return c.current, finding.AddressLost.New(c.current)
 	}
 	candidates, err := c.list(c.follows)
 	if err != nil {
-		return c.current, err.Error()
+		return c.current, finding.AddressUnknown.New(c.current, err)
 	}
 	if len(candidates) > 0 {
 		c.lost = !slices.Contains(candidates, c.current)
 	}
 	switch next, err := onlyAddress(c.follows, candidates); {
 	case c.former != c.current && isUsable(c.former, candidates):
-		return c.former, ""
+		return c.former, nil
 	case slices.Contains(candidates, c.current):
 		c.beside = candidates
 	case err != nil:
-		return c.current, err.Error()
+		return c.current, finding.AddressUnknown.New(c.current, err)
 	case slices.Contains(c.beside, next):
-		return c.current, fmt.Sprintf("restart the agent if it should use %s, which may be a floating address", next)
+		return c.current, finding.AddressFloats.New(c.current, next)
 	case !hostLacks(next):
-		return next, ""
+		return next, nil
 	}
-	return c.current, "the agent waits for a usable address that matches --bind " + c.follows
+	return c.current, finding.AddressAwaited.New(c.current, c.follows)
 }
 
 // addresses returns the address on which the agent listens, and the one that it tells other agents.

@@ -11,7 +11,7 @@ func (d *Daemon) findings() func() finding.List {
 		if err := d.trust.Shortage(); err != nil && !finding.AddressLost.In(list) { // a lost address causes the same error
 			list.Add(finding.CannotConnect.New(err))
 		}
-		list.Add(finding.JoinFailed.Each(d.pool.JoinProblem())...)
+		list.Add(d.pool.JoinProblem())
 		return list
 	}
 }

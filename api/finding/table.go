@@ -57,9 +57,14 @@ var (
 	AddressLost = row(Row{
 		Code: "address_lost", Severity: Problem, Manual: "docs/operate.md#addresses",
 		Hides: []string{"no_answer", "silent_member", "unlinked_member", "not_in_gossip", "udp", "own_loopback", "loopback", "outer_address", "voters_down"},
-		Text:  "this host no longer has the address {address}, so other agents cannot connect to it: {cause}",
+		Text:  "this host no longer has the address {address}, so other agents cannot connect to it",
+		Cure:  "set --bind to the new address, or to an interface or subnet, and restart the agent",
 	})
-	CannotConnect = row(Row{
+	AdvertisedLost = AddressLost.or(AddressLost.Text, "change --advertise, and restart the agent")
+	AddressFloats  = AddressLost.or(AddressLost.Text, "restart the agent if it should use {other}, which may be a floating address")
+	AddressAwaited = AddressLost.or(AddressLost.Text+": the agent waits for a usable address that matches --bind {bind}", "")
+	AddressUnknown = AddressLost.or(AddressLost.Text+": {error}", "")
+	CannotConnect  = row(Row{
 		Code: "cannot_connect", Severity: Problem, Manual: "docs/repair.md#a-connection-fails",
 		Hides: []string{"no_answer", "silent_member", "unlinked_member", "not_in_gossip", "udp", "own_loopback", "loopback", "outer_address", "voters_down"},
 		Text:  "this host cannot open connections: {error}", Cure: "the cluster may work without it; see {manual}",
@@ -70,17 +75,46 @@ var (
 	})
 	TenantLink = row(Row{
 		Code: "tenant_link", Severity: Problem, Symptom: true, Manual: "docs/tenants.md",
-		Text: "{error}",
+		Text: "{one of the following, or what is wrong with the token or the pins}", // refusals have the same text
 	})
-	NoCluster = row(Row{
-		Code: "no_cluster", Severity: Problem, Symptom: true, Hides: []string{"two_clusters"}, Manual: "docs/operate.md",
-		Text: "{sentence}",
+	ServersUnreachable = TenantLink.or("cannot reach the servers: {error}", "")
+	ServersAtWrongPort = TenantLink.or("cannot reach the servers: {error}", "a tenant's --join takes the servers' port for tenants (7953 if you give none), not their gossip or peer port")
+	ServersSilent      = TenantLink.or("the servers of --join do not answer, or the name servers do not", "")
+	ServersUnresolved  = TenantLink.or("cannot resolve a name in --join: {error}", "")
+	SidecarRefused     = TenantLink.or("the cluster refuses this sidecar: {reason}", "")
+	NamedLeaderSilent  = TenantLink.or("cannot reach the leader at {address}: check that host, and the firewalls between here and there, and look for lost packets or a full link", "")
+	NoCluster          = row(Row{
+		Code: "no_cluster", Severity: Problem, Symptom: true, Hides: []string{"two_clusters"}, Manual: "docs/operate.md#a-first-start",
+		Text: "{one of the following, with the agents and settings concerned}",
 	})
-	Isolated = row(Row{
+	NoClusterToJoin       = NoCluster.or("waiting for a cluster to join", "")
+	NoClusterForForwarder = NoCluster.or("waiting for a cluster: this agent may not vote, since its --role is forwarder", "")
+	NoClusterUnnamed      = NoCluster.or("waiting for a cluster: --initial does not name this agent", "")
+	NoClusterTooFew       = NoCluster.or("waiting for more agents", "")
+	NoClusterSettling     = NoCluster.or("waiting for the list of agents to settle", "")
+	NoClusterTrying       = NoCluster.or("waiting for the list of agents to settle: a host in --join, or a name server, has not answered yet", "")
+	NoClusterAlone        = NoCluster.or("waiting up to {seconds} s before it starts a cluster alone, because one may already run at a join target that does not answer:", "")
+	NoClusterForeign      = NoCluster.or("not starting a cluster, because a join target does not belong to it:", "")
+	NoClusterOtherFounds  = NoCluster.or("waiting for another agent to start the cluster:", "")
+	NoClusterPromised     = NoCluster.or("waiting for the agent that starts the cluster:", "")
+	NoClusterAsking       = NoCluster.or("asking the first voters to form a cluster:", "")
+	NoClusterNotAgreed    = NoCluster.or("starting the cluster, but not all agents have agreed:", "")
+	NoClusterPausing      = NoCluster.or("waiting before asking again the agents that did not agree; so far there are", "")
+	NoClusterFound        = NoCluster.or("found a cluster, and asks its members about it:", "")
+	NoClusterSeveral      = NoCluster.or("sees more than one cluster, and joins none of them:", "")
+	NoClusterRecovered    = NoCluster.or("sees a cluster and another one that was made from it, and joins none of them, because these agents may still reach a leader of the old one:", "")
+	NoClusterReturning    = NoCluster.or("returning to its cluster", "")
+	NoClusterForTenant    = NoCluster.or("looking for the leader", "")
+	// Without this hint, the operator might start more new agents or change --initial, and get a second cluster.
+	FindsNobody = NoCluster.or("sees no other agent: if the cluster exists already, check that --join names a host of it that runs", "")
+	Isolated    = row(Row{
 		Code: "isolated", Severity: Problem, Symptom: true, Manual: "docs/repair.md#a-host-is-cut-off",
-		Text: "sees no other agent, and the cluster may work without this host: {cause}",
+		Text: "sees no other agent, and the cluster may work without this host",
+		Cure: "check the network, and that --join names a host that runs",
 	})
-	TwoClusters = row(Row{
+	IsolatedJoinFailed = Isolated.or(Isolated.Text, Isolated.Cure+"; {what join_failed says}")
+	IsolatedBecause    = Isolated.or(Isolated.Text+": {what own_loopback, loopback, unresolved or join_failed says}", "")
+	TwoClusters        = row(Row{
 		Code: "two_clusters", Severity: Problem, Manual: "docs/repair.md#there-are-two-clusters",
 		Text: "sees more than one cluster in its gossip pool: {clusters}",
 	})
@@ -131,9 +165,18 @@ var (
 var (
 	NotReadyYet = row(Row{
 		Code: "starting", Severity: Starting, Hides: []string{"detour"}, Manual: "docs/agent.md#health-checks",
-		Text: "{what the leader waits for}",
+		Text: "{one of the following}", // it travels as text, because the leader words most of them
 	})
-	Detour = row(Row{
+	AwaitsLeader      = NotReadyYet.or("waiting for a leader", "")
+	AwaitsCheck       = NotReadyYet.or("waiting until the leader has checked the voters", "")
+	AwaitsOwnLog      = NotReadyYet.or("waiting until this voter has caught up with the leader", "")
+	AwaitsVoter       = NotReadyYet.or("waiting until voter {voter} has caught up with the leader", "")
+	AwaitsReplacement = NotReadyYet.or("waiting until voter {voter} has caught up with the leader or is replaced", "")
+	AwaitsVote        = NotReadyYet.or("waiting until this standby can take a missing vote: check its disk and its connection to the leader", "")
+	AwaitsVoters      = NotReadyYet.or("waiting for more voters: {how many are wanted}", "")
+	AwaitsPaths       = NotReadyYet.or("waiting until this voter and the other followers can connect to each other", "")
+	AwaitsDirectLink  = NotReadyYet.or("waiting until this agent reaches the leader at {address} without a detour", "")
+	Detour            = row(Row{
 		Code: "detour", Severity: Starting, Manual: "docs/repair.md#a-host-is-cut-off",
 		Text: "no direct path to the leader {leader} at {address}", // clients of 0.15.0 search the words before {leader}
 	})
@@ -205,9 +248,15 @@ var (
 	})
 	JoinFailed = row(Row{
 		Code: "join_failed", Severity: Outlook, Manual: "docs/operate.md#a-first-start",
-		Text: "{why the last join failed}",
+		Text: "the last join of {target} failed ({error})",
 	})
-	OuterAddress = row(Row{
+	JoinRefused       = JoinFailed.or("the last join of {target} failed (it answers, but the handshake fails: compare keys and certificates)", "")
+	JoinName          = JoinFailed.or(JoinFailed.Text, "check the addresses to which that name resolves")
+	JoinPort          = JoinFailed.or(JoinFailed.Text, "--join takes the other agent's gossip port ({port} if you give none)")
+	JoinOtherPort     = JoinFailed.or(JoinFailed.Text, JoinPort.Cure+", not the peer port that status lists")
+	JoinNamePort      = JoinFailed.or(JoinFailed.Text, JoinName.Cure+"; "+JoinPort.Cure)
+	JoinNameOtherPort = JoinFailed.or(JoinFailed.Text, JoinName.Cure+"; "+JoinOtherPort.Cure)
+	OuterAddress      = row(Row{
 		Code: "outer_address", Severity: Outlook, Manual: "docs/operate.md#addresses",
 		Text: "--advertise {address} is not an address of this host",
 		Cure: "check that it is up to date, and that a NAT forwards the gossip and peer ports from there",

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/link"
@@ -77,7 +78,7 @@ func (l *Leader) Serve(hello *linkpb.Hello, conn link.DownConn) {
 func (l *Leader) newDownlink(hello *linkpb.Hello, conn link.DownConn) *downlink {
 	ctx, cancel := context.WithCancel(l.ctx)
 	return &downlink{
-		leader: l, conn: conn, hello: hello, ctx: ctx, cancel: cancel, awaits: "waiting until the leader has checked the voters",
+		leader: l, conn: conn, hello: hello, ctx: ctx, cancel: cancel, awaits: finding.AwaitsCheck.Text,
 		Outbox:  link.NewOutbox[*link.Down](conn),
 		filter:  trusted{},
 		newBeat: make(chan struct{}, 1),

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/raftlock/raftlock/api/finding"
@@ -26,8 +25,7 @@ func (b *Bootstrap) awaitsSilentTargets(v snapshot, now time.Time) bool {
 	silent, left := b.cfg.SilentTargets(), b.began.Add(silenceMax).Sub(now)
 	switch {
 	case len(silent) > 0 && left > 0:
-		b.setDoing(fmt.Sprintf("waiting up to %.0f s before it starts a cluster alone, because one may already run at a join target that does not answer:",
-			silenceMax.Seconds()), firstOf(silent)...)
+		b.setDoing(finding.NoClusterAlone.New(silenceMax.Seconds()).Text, firstOf(silent)...)
 		b.unanswered = true
 		return true
 	case v.untried:

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -16,7 +17,7 @@ import (
 // recovered cluster (package agent/cluster/recovery) may have replaced it, and not show in gossip
 // yet.
 func (b *Bootstrap) joinExisting(ctx context.Context, clusterID string, v snapshot) {
-	b.setDoing("found a cluster, and asks its members about it:", append([]string{clusterID, "on"}, firstOf(names(v.membersOf(clusterID)))...)...)
+	b.setDoing(finding.NoClusterFound.Text, append([]string{clusterID, "on"}, firstOf(names(v.membersOf(clusterID)))...)...)
 	if time.Since(b.began) < b.cfg.Still && !b.hasLeader(ctx, clusterID, v) {
 		return
 	}
@@ -58,7 +59,7 @@ func (b *Bootstrap) clusterExists(ctx context.Context, clusterID string, v snaps
 // that this agent has agreed to, because the founder's notice may be lost. If the founder
 // does not answer, awaitFounder asks the agents that publish the new cluster's id.
 func (b *Bootstrap) awaitFounder(ctx context.Context, l *list, v snapshot) time.Duration {
-	b.setDoing("waiting for the agent that starts the cluster:", l.Founder)
+	b.setDoing(finding.NoClusterPromised.Text, l.Founder)
 	pause := roundPause + b.jitter(roundPause)
 	founder := l.byName(l.Founder)
 	if founder == nil {

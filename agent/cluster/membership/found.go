@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 // attempt is the in-memory state of this agent's bootstrap attempt. After a restart, the
@@ -36,19 +38,10 @@ func (b *Bootstrap) findCluster(ctx context.Context, v snapshot) time.Duration {
 		}
 	default:
 		// With several clusters in view, join none. reportClusters logs the error.
-		b.setDoing("sees more than one cluster, and joins none of them:", v.clusters...)
+		b.setDoing(finding.NoClusterSeveral.Text, v.clusters...)
 	}
 	return roundPause
 }
-
-// settling is the status of an agent that is about to bootstrap a cluster.
-const settling = "waiting for the list of agents to settle"
-
-// trying is its status until every join target was tried once.
-const trying = settling + ": a host in --join, or a name server, has not answered yet"
-
-// foreignTarget is the status of an agent that has no key in common with a join target.
-const foreignTarget = "not starting a cluster, because a join target does not belong to it:"
 
 // makeList starts a bootstrap attempt by saving a list of first voters, if this agent has
 // the lowest eligible name, or an order. It returns how long to wait before the next step.
@@ -57,7 +50,7 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 		return b.awaitCluster(v)
 	}
 	if len(v.foreignTargets) > 0 {
-		b.setDoing(foreignTarget, firstOf(v.foreignTargets)...)
+		b.setDoing(finding.NoClusterForeign.Text, firstOf(v.foreignTargets)...)
 		return warnInterval
 	}
 	now := time.Now()
@@ -71,11 +64,11 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 		return roundPause
 	}
 	if due := later(b.candidatesSince.Add(b.cfg.Still), b.notBefore); now.Before(due) {
-		b.setDoing(settling)
+		b.setDoing(finding.NoClusterSettling.Text)
 		return due.Sub(now)
 	}
 	if v.untried {
-		b.setDoing(trying)
+		b.setDoing(finding.NoClusterTrying.Text)
 		return roundPause
 	}
 	id, err := NewID(b.cfg.Rand)
@@ -94,7 +87,7 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 		return true
 	})
 	if made {
-		b.setDoing("asking the first voters to form a cluster:", names(p.list)...)
+		b.setDoing(finding.NoClusterAsking.Text, names(p.list)...)
 		b.log.Info("bootstrap: asking the first voters to form a cluster", "list", id, "members", names(p.list))
 	}
 	return 0
@@ -110,38 +103,36 @@ type choice struct {
 	wait   time.Duration
 }
 
-const waitingToJoin = "waiting for a cluster to join"
-
 // chooseMembers chooses the first voters: this agent and the others with the lowest
 // names.
 func (b *Bootstrap) chooseMembers(v snapshot, now time.Time) choice {
 	// An agent that only ever joins must not blame the setting that says so, while its join targets are the cause.
 	findsNobody := b.cfg.Joins && !slices.ContainsFunc(v.members, func(m Member) bool { return !b.isSelf(m) })
 	if findsNobody && b.cfg.Forwarder {
-		return choice{why: waitingToJoin, wait: warnInterval}
+		return choice{why: finding.NoClusterToJoin.Text, wait: warnInterval}
 	}
 	if findsNobody && !b.allowed(b.cfg.Name) {
-		return choice{why: waitingToJoin, detail: " (--initial does not name this agent, so it starts none)", of: b.misnamed(v), wait: warnInterval}
+		return choice{why: finding.NoClusterToJoin.Text, detail: " (--initial does not name this agent, so it starts none)", of: b.misnamed(v), wait: warnInterval}
 	}
 	if b.cfg.Forwarder {
-		const why = "waiting for a cluster: this agent may not vote, since its --role is forwarder"
+		why := finding.NoClusterForForwarder.Text
 		return b.withJoinOnlyHint(choice{why: why, wait: warnInterval}, v, now)
 	}
 	if !b.allowed(b.cfg.Name) {
-		const why = "waiting for a cluster: --initial does not name this agent"
+		why := finding.NoClusterUnnamed.Text
 		detail := strings.Join(append([]string{""}, b.misnamed(v)...), " ")
 		return b.withJoinOnlyHint(choice{why: why, detail: detail, wait: warnInterval}, v, now)
 	}
 	if len(v.candidates) < b.cfg.Expect {
 		detail := fmt.Sprintf(", found %d of %d voters:", len(v.candidates), b.cfg.Expect)
-		return choice{why: "waiting for more agents", detail: detail, of: append(names(v.candidates), b.settingsHints(v)...), wait: warnInterval}
+		return choice{why: finding.NoClusterTooFew.Text, detail: detail, of: append(names(v.candidates), b.settingsHints(v)...), wait: warnInterval}
 	}
 	if v.ordered {
 		// Several first voters may have an order. If one of them could replace those that refuse, their lists might share no agent.
 		v.candidates = b.firstCandidates(v)
 	}
 	if lowest := v.candidates[0]; lowest.Name != b.cfg.Name && !(v.ordered && slices.Contains(v.candidates, b.self())) {
-		const why = "waiting for another agent to start the cluster:"
+		why := finding.NoClusterOtherFounds.Text
 		of := append([]string{lowest.Name}, b.settingsHints(v)...)
 		return b.withJoinOnlyHint(choice{why: why, of: of, wait: warnInterval}, v, now)
 	}
@@ -160,7 +151,7 @@ func (b *Bootstrap) chooseMembers(v snapshot, now time.Time) choice {
 		for _, why := range b.attempt.refusals {
 			of = append(of, "("+why+")")
 		}
-		return choice{why: "waiting before asking again the agents that did not agree; so far there are", of: of, wait: wait}
+		return choice{why: finding.NoClusterPausing.Text, of: of, wait: wait}
 	}
 	return choice{list: list}
 }
@@ -180,7 +171,7 @@ func (b *Bootstrap) askForPromises(ctx context.Context, l *list, v snapshot) tim
 		return 0
 	}
 	if v.untried {
-		b.setDoing(trying)
+		b.setDoing(finding.NoClusterTrying.Text)
 		return roundPause
 	}
 	others := v.addressed(l.without(b.cfg.ServerID))
@@ -287,7 +278,7 @@ func refusal(r reply) string {
 // keepOrAbandon retries or abandons a bootstrap attempt after a round in which not all
 // agents agreed.
 func (b *Bootstrap) keepOrAbandon(ctx context.Context, l *list, v snapshot, t promises) time.Duration {
-	b.setDoing("starting the cluster, but not all agents have agreed:", t.why...)
+	b.setDoing(finding.NoClusterNotAgreed.Text, t.why...)
 	b.attempt.refusals = t.why
 	now := time.Now()
 	if b.hasRival(t.rival) && b.attempt.yield.IsZero() {

@@ -1,6 +1,10 @@
 package membership
 
-import "time"
+import (
+	"time"
+
+	"github.com/raftlock/raftlock/api/finding"
+)
 
 // An emptied agent cannot tell a rebuild from its cluster's first start. With Config.JoinOnly it assumes a
 // rebuild, until an administrator says otherwise (Init).
@@ -18,9 +22,9 @@ const joinOnlyHint = "(if this lasts, a first voter may have --join-only, with w
 // awaitCluster is the step of an agent with Config.JoinOnly that sees no cluster.
 func (b *Bootstrap) awaitCluster(v snapshot) time.Duration {
 	if len(v.foreignTargets) > 0 {
-		b.setDoing(foreignTarget, append(firstOf(v.foreignTargets), joinOnlyAdvice)...)
+		b.setDoing(finding.NoClusterForeign.Text, append(firstOf(v.foreignTargets), joinOnlyAdvice)...)
 	} else {
-		b.setDoing(waitingToJoin, b.settingsHints(v)...)
+		b.setDoing(finding.NoClusterToJoin.Text, b.settingsHints(v)...)
 		b.setDetail(" " + joinOnlyAdvice)
 	}
 	return warnInterval

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 func (w *world) setJoinOnly(is bool, names ...string) {
@@ -108,7 +110,7 @@ func TestJoinOnlyStillNamesAForeignTarget(t *testing.T) {
 	cfg.JoinOnly = true
 	b := mustNew(t, cfg)
 	b.makeList(snapshot{foreignTargets: []string{"n9: another key"}})
-	if s := b.Status(); s.Doing != foreignTarget || !slices.Equal(s.Of, []string{"n9: another key", joinOnlyAdvice}) {
+	if s := b.Status(); s.Doing != finding.NoClusterForeign.Text || !slices.Equal(s.Of, []string{"n9: another key", joinOnlyAdvice}) {
 		t.Errorf("got %q %q", s.Doing, s.Of)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -38,14 +39,14 @@ func (b *Bootstrap) earlierLost(ctx context.Context, clusterID string, v snapsho
 		case c == works:
 			v.clusters = []string{m.ClusterID, clusterID}
 			b.reportClusters(v, "")
-			b.setDoing("sees more than one cluster, and joins none of them:", v.clusters...)
+			b.setDoing(finding.NoClusterSeveral.Text, v.clusters...)
 			return false
 		case c == unknown && !m.Dead:
 			unsure = append(unsure, m.Name)
 		}
 	}
 	if len(unsure) > 0 {
-		b.setDoing("sees a cluster and another one that was made from it, and joins none of them, because these agents may still reach a leader of the old one:", unsure...)
+		b.setDoing(finding.NoClusterRecovered.Text, unsure...)
 	}
 	return len(unsure) == 0
 }

@@ -3,6 +3,8 @@ package membership
 import (
 	"slices"
 	"time"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 // Status describes the progress of bootstrap, for display.
@@ -51,7 +53,7 @@ func (b *Bootstrap) Status() Status {
 		s.Founder, s.List = b.rec.Promise.Founder, b.rec.Promise.ClusterID
 	}
 	if b.rec.Cluster != "" {
-		s.Doing, s.Of = "returning to its cluster", nil
+		s.Doing, s.Of = finding.NoClusterReturning.Text, nil
 	}
 	return s
 }

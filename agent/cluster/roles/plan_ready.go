@@ -3,6 +3,8 @@ package roles
 import (
 	"slices"
 	"time"
+
+	"github.com/raftlock/raftlock/api/finding"
 )
 
 // An autoscaler or a disruption budget stops the next host as soon as a new agent is ready. So a
@@ -57,25 +59,25 @@ func (r readiness) awaits(id string, entry uint64) string {
 	lacking := filter(voters, func(v Server) bool { return v.Has < entry && !r.leads(v) })
 	catchingUp := filter(voters, Server.catchingUp)
 	if has(lacking, Server{ID: id}) || has(catchingUp, Server{ID: id}) {
-		return "waiting until this voter has caught up with the leader"
+		return finding.AwaitsOwnLog.Text
 	}
 	if r.ReplaceAfter == 0 {
 		return ""
 	}
 	if i := slices.IndexFunc(lacking, func(v Server) bool { return v.expected() || r.repairable }); i >= 0 {
-		return "waiting until voter " + lacking[i].Name + " has caught up with the leader or is replaced"
+		return finding.AwaitsReplacement.New(lacking[i].Name).Text
 	}
 	// If new hosts that cannot vote were ready, an autoscaler would stop the old ones until the quorum is lost.
 	stuck := filter(r.with(Standby), func(v Server) bool { return v.Stuck })
 	if has(stuck, Server{ID: id}) && len(voters)-len(lacking) < r.Voters {
-		return "waiting until this standby can take a missing vote: check its disk and its connection to the leader"
+		return finding.AwaitsVote.Text
 	}
 	// A voter that stores its log is not replaced for lagging, so the wait for it has a limit.
 	if i := slices.IndexFunc(catchingUp, func(v Server) bool { return v.Behind < restart }); i >= 0 {
-		return "waiting until voter " + catchingUp[i].Name + " has caught up with the leader"
+		return finding.AwaitsVoter.New(catchingUp[i].Name).Text
 	}
 	if len(voters) < r.Voters && r.repairable {
-		return "waiting for more voters: " + r.wanted()
+		return finding.AwaitsVoters.New(r.wanted()).Text
 	}
 	return ""
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -87,7 +88,7 @@ func (t *Tenant) search(ctx context.Context, current *silentLink) *attempt {
 				return nil
 			}
 			if unanswered >= failuresToReport {
-				s.tell(api.Reason_REASON_NO_QUORUM, cmp.Or(s.unresolved, "the servers of --join do not answer, or the name servers do not"))
+				s.tell(api.Reason_REASON_NO_QUORUM, cmp.Or(s.unresolved, finding.ServersSilent.Text))
 			}
 			start(&attempt{address: s.nextAddress()})
 		case a := <-answers:
@@ -164,7 +165,7 @@ func (s *tenantSearch) accept(a *attempt) bool {
 func (s *tenantSearch) note(a *attempt) (hint string) {
 	s.cfg.Log.Debug("cannot connect to leader", "to", a.address, "error", a.err)
 	if s.unresolved = ""; errors.As(a.err, new(*net.DNSError)) {
-		s.unresolved = "cannot resolve a name in --join: " + a.err.Error()
+		s.unresolved = finding.ServersUnresolved.New(a.err).Text
 	}
 	w := a.welcome
 	if w != nil {
@@ -186,7 +187,7 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 	case w == nil:
 		s.unreached++
 		if s.unreached >= len(s.cfg.Join) {
-			detail = cmp.Or(s.unresolved, "cannot reach the servers: "+a.err.Error()+portAdvice(a.address))
+			detail = cmp.Or(s.unresolved, unreachable(a.address, a.err))
 		} else if s.refused > 0 {
 			break // one dead server does not outweigh a refusal by the others
 		}
@@ -214,12 +215,12 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 	return ""
 }
 
-// portAdvice returns advice if address has the default gossip or peer port, and otherwise "".
-func portAdvice(address string) string {
-	if _, port, _ := net.SplitHostPort(address); port != "7946" && port != "7950" {
-		return ""
+// unreachable describes a failed connection, with advice if address has the default gossip or peer port.
+func unreachable(address string, err error) string {
+	if _, port, _ := net.SplitHostPort(address); port == "7946" || port == "7950" {
+		return finding.Sentence(finding.ServersAtWrongPort.New(err))
 	}
-	return "; a tenant's --join takes the servers' port for tenants (7953 if you give none), not their gossip or peer port"
+	return finding.ServersUnreachable.New(err).Text
 }
 
 func (s *tenantSearch) noteNoQuorum(detail string) {
@@ -257,5 +258,5 @@ func refusalOf(a *attempt) (why api.Reason, detail string) {
 	default:
 		why = api.Reason_REASON_DENIED
 	}
-	return why, "the cluster refuses this sidecar: " + cmp.Or(a.welcome.Tenant.GetDetail(), a.welcome.Refusal.String())
+	return why, finding.SidecarRefused.New(cmp.Or(a.welcome.Tenant.GetDetail(), a.welcome.Refusal.String())).Text
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/link"
 )
 
@@ -53,8 +54,7 @@ func (p *poll) failure(quorum bool) string {
 }
 
 func cannotReach(leader string) string {
-	return "cannot reach the leader at " + leader +
-		": check that host, and the firewalls between here and there, and look for lost packets or a full link"
+	return finding.NamedLeaderSilent.New(leader).Text
 }
 
 // namedLeader notices that the servers keep naming a leader from which a tenant's sidecar hears nothing.

@@ -20,7 +20,7 @@ func (s *Sidecar) problems(use *linkpb.TenantUse) finding.List {
 	list.Add(finding.TenantLink.Each(s.router.Trouble())...)
 	list.Add(s.unknownToken(use))
 	if s.ClusterID() == "" {
-		list.Add(finding.NoCluster.New("looking for the leader"))
+		list.Add(finding.NoClusterForTenant.New())
 	}
 	s.addObstacles(&list, use)
 	return list
