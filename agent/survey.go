@@ -14,6 +14,7 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/internal/typed"
+	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -138,8 +139,6 @@ func (a *Agent) blockedPorts(members *linkpb.MembersAnswer, host finding.List) (
 	return causes
 }
 
-var checkPeerPort = "; " + finding.NoAnswer.Cure
-
 // surveyWithoutLeader is askVoters, except in the first seconds of a large cluster's failover. Then it asks only
 // the router's informant, because the probes of thousands of hosts would delay the election.
 func (a *Agent) surveyWithoutLeader(ctx context.Context, members *linkpb.MembersAnswer, linked bool) (causes finding.List, obstacle *finding.Finding) {
@@ -162,13 +161,22 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, li
 	defer cancel()
 	addresses := a.router.Voters()
 	question := &linkpb.Term{Election: true}
-	answers := membership.Each(addresses, func(at string) *linkpb.Answer {
-		r, _ := a.cfg.Network.Ask(asking, at, &linkpb.Question{From: a.cfg.Name, Question: &linkpb.Question_Term{Term: question}})
-		return r // nil after an error
+	type result struct {
+		answer *linkpb.Answer // nil after an error
+		err    error
+	}
+	results := membership.Each(addresses, func(at string) result {
+		r, err := a.cfg.Network.Ask(asking, at, &linkpb.Question{From: a.cfg.Name, Question: &linkpb.Question_Term{Term: question}})
+		return result{r, err}
 	})
+	failures := map[string]string{} // by address
 	answered, newest := map[string]bool{a.ServerID(): true}, a.raft.AnswerTerm(ctx, question)
 	newestLog, informed := logEndOf(newest), ""
-	for i, r := range answers {
+	for i, result := range results {
+		if result.err != nil {
+			failures[addresses[i]] = link.Cause(result.err)
+		}
+		r := result.answer
 		if r.GetClusterId() != a.ClusterID() {
 			continue
 		}
@@ -199,12 +207,15 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, li
 		}
 	}
 	if len(blocked) > 0 {
-		if causes = a.whyNoAnswer(blocked); len(members.Servers) == 0 { // without a member list, no voter is known to be down
+		if causes = a.whyNoAnswer(blocked, failures); len(members.Servers) == 0 { // without a member list, no voter is known to be down
 			return nil, finding.VotersUnreachable.New(strings.Join(causes.Sentences(), "; "))
 		}
 	}
 	if id := newest.LeaderId; id != "" && !answered[id] {
-		obstacle = finding.LeaderUnreachable.New(cmp.Or(a.nameOf(id), id), newest.LeaderAddress)
+		name, at := cmp.Or(a.nameOf(id), id), newest.LeaderAddress
+		if obstacle = finding.LeaderUnreachable.New(name, at); failures[at] != "" {
+			obstacle = finding.LeaderFails.New(name, at, failures[at])
+		}
 	} else if id == "" && a.Sessions().ReachAge() >= electionOverdue {
 		obstacle = stuckElection(members.Servers)
 		if len(members.Servers) == 0 && (newest.Member || informed != "") && newestLog == (consensus.LogEnd{}) {
@@ -215,9 +226,9 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, li
 }
 
 // whyNoAnswer describes agents that gossip hears, but that this agent cannot ask. It suspects a firewall only for
-// those that have not failed authentication.
-func (a *Agent) whyNoAnswer(agents []membership.Member) (causes finding.List) {
-	var refused, silent []string
+// those that have not failed authentication. failures has the system's errors, by address.
+func (a *Agent) whyNoAnswer(agents []membership.Member, failures map[string]string) (causes finding.List) {
+	var refused, silent, errs []string
 	reason := ""
 	for _, m := range agents {
 		who, problem := m.Name+" at "+m.Address, ""
@@ -226,6 +237,9 @@ func (a *Agent) whyNoAnswer(agents []membership.Member) (causes finding.List) {
 		}
 		if problem == "" {
 			silent = append(silent, who)
+			if failure := failures[m.Address]; failure != "" && !slices.Contains(errs, failure) {
+				errs = append(errs, failure)
+			}
 		} else {
 			refused, reason = append(refused, who), cmp.Or(reason, problem)
 		}
@@ -237,7 +251,9 @@ func (a *Agent) whyNoAnswer(agents []membership.Member) (causes finding.List) {
 		}
 		causes.Add(finding.ForeignTarget.New(first))
 	}
-	if len(silent) > 0 {
+	if len(errs) > 0 {
+		causes.Add(finding.NoAnswerBecause.New(someOf(silent), someOf(errs)))
+	} else if len(silent) > 0 { // an agent of another cluster has answered in their place
 		causes.Add(finding.NoAnswer.New(someOf(silent)))
 	}
 	return causes

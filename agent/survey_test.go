@@ -39,13 +39,13 @@ func TestFailedAuthenticationIsNotBlamedOnTheFirewall(t *testing.T) {
 	checkPeerPort := "; " + finding.NoAnswer.Cure
 	agents := []membership.Member{{Name: "a", Address: "a:1"}, {Name: "b", Address: "b:1"}}
 	for want, problems := range map[string]map[string]string{
-		"this agent gets no answer from a at a:1, b at b:1" + checkPeerPort:                           nil,
-		"no connection to a at a:1: unknown CA (and 1 more)":                                          {"a:1": "unknown CA", "b:1": "expired"},
-		"no connection to b at b:1: expired; this agent gets no answer from a at a:1" + checkPeerPort: {"b:1": "expired"},
+		"this agent gets no answer from a at a:1, b at b:1 (timed out)" + checkPeerPort:                           nil,
+		"no connection to a at a:1: unknown CA (and 1 more)":                                                      {"a:1": "unknown CA", "b:1": "expired"},
+		"no connection to b at b:1: expired; this agent gets no answer from a at a:1 (timed out)" + checkPeerPort: {"b:1": "expired"},
 	} {
 		a := new(Agent)
 		a.cfg.DialProblem = func(address string) string { return problems[address] }
-		if got := strings.Join(a.whyNoAnswer(agents).Sentences(), "; "); got != want {
+		if got := strings.Join(a.whyNoAnswer(agents, map[string]string{"a:1": "timed out", "b:1": "timed out"}).Sentences(), "; "); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -110,10 +110,38 @@ func (c *Client) Ask(ctx context.Context, addr string, q *linkpb.Question) (*lin
 	} else {
 		c.peers.release(p)
 	}
+	if dial := p.dialErr.Load(); status.Code(err) == codes.Unavailable && dial != nil && *dial != nil {
+		err = undialled{err, *dial}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("ask %s: %w", addr, c.translateError(err))
 	}
 	return a, nil
+}
+
+// undialled is gRPC's error for a question that had no connection, with the error of the dial.
+type undialled struct {
+	error
+	dial error
+}
+
+func (e undialled) Unwrap() error { return e.error }
+
+// Cause returns the system's own words for an error of Ask, without the address and without gRPC's additions.
+func Cause(err error) string {
+	if e, ok := errors.AsType[undialled](err); ok {
+		err = e.dial
+	}
+	if e, ok := errors.AsType[*net.OpError](err); ok {
+		return e.Err.Error()
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return "timed out"
+	}
+	for errors.Unwrap(err) != nil {
+		err = errors.Unwrap(err)
+	}
+	return status.Convert(err).Message()
 }
 
 // restoreIfAlive pings a retired connection, and then releases it. On a full or lossy link it is only late, and

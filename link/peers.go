@@ -47,6 +47,7 @@ type peer struct {
 	answers    atomic.Uint64
 	answeredAt atomic.Int64              // the time of the last answer, counted from created
 	refusedAt  atomic.Pointer[time.Time] // see dialUntilRefused
+	dialErr    atomic.Pointer[error]     // the result of the last dial, of which gRPC keeps only the text
 	idle       *time.Timer               // closes the peer; it runs while no call is in flight
 	questions  int                       // calls in flight
 	lastUse    uint64                    // the value of peers.uses at the last acquire, for LRU
@@ -67,6 +68,7 @@ func (p *peer) dialUntilRefused(dial DialFunc) DialFunc {
 			return nil, ctx.Err()
 		}
 		conn, err := dial(ctx, addr)
+		p.dialErr.Store(&err)
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			p.refusedAt.Store(new(time.Now()))
 		}

@@ -136,13 +136,14 @@ var (
 	})
 	VotersUnreachable = row(Row{
 		Code: "voters_unreachable", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/repair.md#a-host-is-cut-off",
-		Text: "{what foreign_target and no_answer say}",
+		Text: "{what foreign_target and no_answer say, if this agent has no list of members}",
 	})
 	LeaderUnreachable = row(Row{
 		Code: "leader_unreachable", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/repair.md#a-host-is-cut-off",
 		Text: "cannot connect to the leader {agent} at {address}",
 	})
-	NoLog = row(Row{
+	LeaderFails = LeaderUnreachable.or(LeaderUnreachable.Text+" ({error})", "")
+	NoLog       = row(Row{
 		Code: "no_log", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/repair.md#if-the-cluster-never-had-a-leader",
 		Text: "no voter that answers has a log", Cure: "see {manual}",
 	})
@@ -206,7 +207,8 @@ var (
 		Code: "no_answer", Severity: Outlook, Manual: "docs/operate.md#firewalls",
 		Text: "this agent gets no answer from {agents}", Cure: checkPeerPort,
 	})
-	SilentMember = row(Row{
+	NoAnswerBecause = NoAnswer.or(NoAnswer.Text+" ({errors})", checkPeerPort)
+	SilentMember    = row(Row{
 		Code: "silent_member", Severity: Outlook, Manual: "docs/operate.md#firewalls",
 		Text: "the leader gets no answer from {agent} at {address}", Cure: checkAddress,
 	})
