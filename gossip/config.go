@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/internal/undecided"
 )
 
@@ -119,7 +120,7 @@ func (c Config) Validate() error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	bad(!isName(c.Name), "--name %.40q: give 1 to %d bytes that can be printed, without spaces and slashes", c.Name, nameBytesMax)
+	bad(!isName(c.Name), "%w", typed.Flagf("--name", "%.40q: give 1 to %d bytes that can be printed, without spaces and slashes", c.Name, nameBytesMax))
 	bad(c.Bind == "", "bind is empty: name the address to listen on with --bind")
 	bad(c.Bind != "" && !isIP(c.Bind), "bind %.40q is not an IP address (without port): change --bind", c.Bind)
 	bad(c.Advertise != "" && !isIP(c.Advertise), "advertise %.40q is not an IP address (without port): change --advertise", c.Advertise)
@@ -129,10 +130,10 @@ func (c Config) Validate() error {
 	if err := checkPeerAddress(c.PeerAddress); err != nil {
 		errs = append(errs, err)
 	}
-	bad(len(c.Join) > joinTargetsMax, "--join names %d agents, which is too many: give at most %d. A few are enough, on hosts that do not fail together", len(c.Join), joinTargetsMax)
+	bad(len(c.Join) > joinTargetsMax, "%w", typed.Flagf("--join", "names %d agents, which is too many: give at most %d. A few are enough, on hosts that do not fail together", len(c.Join), joinTargetsMax))
 	for _, text := range c.Join {
 		_, err := parseTarget(text)
-		bad(err != nil, "--join %.60q: %w", text, err)
+		bad(err != nil, "%w", typed.Flagf("--join", "%.60q: %w", text, err))
 	}
 	bad(c.Log == nil, "Log must not be nil")
 	for _, d := range []time.Duration{c.JoinRetryMin, c.JoinRetryAlone, c.JoinRetryMax, c.JoinCheck, c.LeaveTimeout} {

@@ -62,11 +62,11 @@ func certificateCredential(files []string, cfg Config) (*credential, error) {
 	peerName := cfg.PeerName
 	own, err := keyPair(files[0], files[1])
 	if err != nil {
-		return nil, fmt.Errorf("--tls-cert or --tls-key: %s and %s are not a certificate and its key: %w", cfg.Cert, cfg.CertKey, err)
+		return nil, typed.Flagf("--tls-cert", "or --tls-key: %s and %s are not a certificate and its key: %w", cfg.Cert, cfg.CertKey, err)
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM([]byte(typed.Text(files[2]))) {
-		return nil, fmt.Errorf("--tls-ca: the file has no certificate: %s", cfg.CA)
+		return nil, typed.About("--tls-ca", fmt.Errorf("--tls-ca: the file has no certificate: %s", cfg.CA))
 	}
 	verifyAt := func(chain []*x509.Certificate, at time.Time) error {
 		options := x509.VerifyOptions{
@@ -100,15 +100,15 @@ func certificateCredential(files []string, cfg Config) (*credential, error) {
 	for _, der := range own.Certificate {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
-			return nil, fmt.Errorf("--tls-cert: %s: %w", cfg.Cert, err)
+			return nil, typed.About("--tls-cert", fmt.Errorf("--tls-cert: %s: %w", cfg.Cert, err))
 		}
 		chain = append(chain, c)
 	}
 	// A CA that was valid only at other times is refused, so that a reload keeps the one that works.
 	err = verifyAt(chain, chain[0].NotBefore)
 	if err != nil && verifyAt(chain, time.Now()) != nil && verifyAt(chain, chain[0].NotAfter) != nil {
-		return nil, fmt.Errorf("--tls-cert: other agents would refuse this certificate: %s, checked against %s: %w",
-			cfg.Cert, cfg.CA, err)
+		return nil, typed.About("--tls-cert", fmt.Errorf("--tls-cert: other agents would refuse this certificate: %s, checked against %s: %w",
+			cfg.Cert, cfg.CA, err))
 	}
 	c := &credential{
 		protocol: certificateProtocol,

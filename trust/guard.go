@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftlock/raftlock/internal/filewatch"
 	"github.com/raftlock/raftlock/internal/throttle"
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
@@ -42,7 +43,7 @@ func (c *Config) missing() (missing []error) {
 		{"--key-file", c.KeyFile}, {"--tls-cert", c.Cert}, {"--tls-key", c.CertKey}, {"--tls-ca", c.CA}, {"--tls-peer-name", c.PeerName},
 	} {
 		if needed.value == "" {
-			missing = append(missing, fmt.Errorf("%s is missing: certificates need --key-file, --tls-cert, --tls-key, --tls-ca and --tls-peer-name", needed.flag))
+			missing = append(missing, typed.Flagf(needed.flag, "is missing: certificates need --key-file, --tls-cert, --tls-key, --tls-ca and --tls-peer-name"))
 		}
 	}
 	return missing
@@ -101,7 +102,7 @@ func Open(c Config) (*Guard, error) {
 // Run reads the files again when they change, until ctx ends. Then it returns nil. If a file is
 // unreadable or invalid, Run logs the error and keeps the previous keys.
 func (g *Guard) Run(ctx context.Context) error {
-	reload := func(load func([]string, error) error, warnings func() []string, failure *error) func([]string, error) {
+	reload := func(load func([]string, error) error, warnings func() []error, failure *error) func([]string, error) {
 		return func(contents []string, err error) {
 			logWarnings(g.log, warnings())
 			if err = load(contents, err); err != nil {
@@ -138,14 +139,14 @@ func (g *Guard) ReloadErrors() (keys, certificate error) {
 // nothing.
 func (g *Guard) loadKeys(contents []string, err error) error {
 	if errors.Is(err, fs.ErrPermission) { // easy to miss, because root can read the file
-		return fmt.Errorf("--key-file: %w: let the agent's user read it (user id %d)", err, os.Geteuid())
+		return typed.About("--key-file", fmt.Errorf("--key-file: %w: let the agent's user read it (user id %d)", err, os.Geteuid()))
 	}
 	if err != nil {
-		return fmt.Errorf("--key-file: %w", err)
+		return typed.About("--key-file", fmt.Errorf("--key-file: %w", err))
 	}
 	keys, err := parse(contents[0])
 	if err != nil {
-		return fmt.Errorf("--key-file %s: %w", g.config.KeyFile, err)
+		return typed.Flagf("--key-file", "%s: %w", g.config.KeyFile, err)
 	}
 	g.mu.Lock()
 	before, now := idsOf(g.keys), idsOf(keys)
@@ -164,7 +165,7 @@ func (g *Guard) loadKeys(contents []string, err error) error {
 // changes nothing.
 func (g *Guard) loadCertificate(contents []string, err error) error {
 	if err != nil {
-		return fmt.Errorf("--tls-cert, --tls-key or --tls-ca: %w", err)
+		return typed.About("--tls-cert", fmt.Errorf("--tls-cert, --tls-key or --tls-ca: %w", err))
 	}
 	certificate, err := certificateCredential(contents, g.config)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 
 	"github.com/raftlock/raftlock/internal/filewatch"
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -100,7 +101,7 @@ func (s *ServerCertificate) load(contents []string, err error) error {
 		certificate, err = keyPair(contents[0], contents[1])
 	}
 	if err != nil {
-		return fmt.Errorf("--tenants-cert %s, --tenants-key %s: %w", s.paths[0], s.paths[1], err)
+		return typed.Flagf("--tenants-cert", "%s, --tenants-key %s: %w", s.paths[0], s.paths[1], err)
 	}
 	s.current.Store(&certificate)
 	s.log.Info("read the certificate of the tenants' port", "pin", s.Pin())

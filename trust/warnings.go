@@ -12,21 +12,22 @@ import (
 
 	"github.com/raftlock/raftlock/internal/filewatch"
 	"github.com/raftlock/raftlock/internal/pemfile"
+	"github.com/raftlock/raftlock/internal/typed"
 )
 
 // Warnings reads the files, and describes each part that cannot be used. Open reports unreadable files.
-func (c Config) Warnings() []string { return append(c.keyWarnings(), c.certificateWarnings()...) }
+func (c Config) Warnings() []error { return append(c.keyWarnings(), c.certificateWarnings()...) }
 
-func (c Config) keyWarnings() []string {
+func (c Config) keyWarnings() []error {
 	return warningsOf(keysInComments, flagFile{"--key-file", c.KeyFile})
 }
 
-func (c Config) certificateWarnings() []string {
+func (c Config) certificateWarnings() []error {
 	return warningsOf(pemfile.Warnings, flagFile{"--tls-cert", c.Cert}, flagFile{"--tls-key", c.CertKey}, flagFile{"--tls-ca", c.CA})
 }
 
 // ServerCertificateWarnings is like Config.Warnings, for the files of OpenServerCertificate.
-func ServerCertificateWarnings(certFile, keyFile string) []string {
+func ServerCertificateWarnings(certFile, keyFile string) []error {
 	return warningsOf(pemfile.Warnings, flagFile{"--tenants-cert", certFile}, flagFile{"--tenants-key", keyFile})
 }
 
@@ -34,22 +35,22 @@ func ServerCertificateWarnings(certFile, keyFile string) []string {
 type flagFile struct{ flag, path string }
 
 // warningsOf checks each file once, even if several flags name it.
-func warningsOf(check func(content string) []string, files ...flagFile) (warnings []string) {
+func warningsOf(check func(content string) []string, files ...flagFile) (warnings []error) {
 	for i, file := range files {
 		contents, err := filewatch.Read(file.path)
 		if err != nil || slices.ContainsFunc(files[:i], func(f flagFile) bool { return f.path == file.path }) {
 			continue
 		}
 		for _, warning := range check(contents[0]) {
-			warnings = append(warnings, fmt.Sprintf("%s %s: %s", file.flag, file.path, warning))
+			warnings = append(warnings, typed.Flagf(file.flag, "%s: %s", file.path, warning))
 		}
 	}
 	return warnings
 }
 
-func logWarnings(log *slog.Logger, warnings []string) {
+func logWarnings(log *slog.Logger, warnings []error) {
 	for _, warning := range warnings {
-		log.Warn("possible mistake in the key file or certificates", "reason", warning)
+		log.Warn("possible mistake in the key file or certificates", "reason", warning.Error())
 	}
 }
 

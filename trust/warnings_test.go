@@ -3,6 +3,7 @@ package trust
 import (
 	"bytes"
 	"encoding/pem"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -31,7 +32,7 @@ func TestAKeyThatWasAppendedToACommentIsMentioned(t *testing.T) {
 	for comment, want := range map[string]bool{"# since May": true, "# new\r": true, "# new\r\n": false, "#": false, "# old: ": false} {
 		write(t, cfg.KeyFile, linesOf(1)+comment+linesOf(2))
 		open(t, cfg)
-		got := strings.Join(cfg.Warnings(), "\n")
+		got := fmt.Sprint(cfg.Warnings())
 		if strings.Contains(got, "line 2 is ignored") != want {
 			t.Errorf("after %q: got %q", comment, got)
 		}

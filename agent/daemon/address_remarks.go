@@ -10,22 +10,27 @@ import (
 	"strings"
 
 	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/typed"
 )
 
 // addressRemarks returns warnings about Bind and Advertise. They are not errors: a proxy can make loopback
 // work, and settings may be checked before the network is up, or on another host.
-func (o Options) addressRemarks() (remarks []string) {
+func (o Options) addressRemarks() (remarks []error) {
 	if o.Dev || o.Role == RoleTenant {
 		return nil
 	}
 	switch bind, err := o.resolveBind(); {
 	case errors.Is(err, errNoAddress):
-		remarks = append(remarks, fmt.Sprintf("%v: a starting agent waits %.0f s for one, and then exits", err, addressWait.Seconds()))
+		remarks = append(remarks, fmt.Errorf("%w: a starting agent waits %.0f s for one, and then exits", err, addressWait.Seconds()))
 	case err == nil && !o.bindFollowsHost() && hostLacks(bind):
-		remarks = append(remarks, notOwnAddress(o.Bind))
+		remarks = append(remarks, typed.About("--bind", errors.New(notOwnAddress(o.Bind))))
 	}
 	if remark := finding.Sentence(o.loopbackRemark()); remark != "" {
-		remarks = append(remarks, remark)
+		flag := "--advertise"
+		if bind, advertised := o.addresses(); bind.IsLoopback() && advertised.IsLoopback() {
+			flag = "--bind"
+		}
+		remarks = append(remarks, typed.About(flag, errors.New(remark)))
 	}
 	return remarks
 }

@@ -2,11 +2,12 @@ package daemon
 
 import (
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/raftlock/raftlock/internal/typed"
 )
 
 // errNoAddress means that the interface or subnet of --bind has no address on this host. It may get one later.
@@ -50,18 +51,18 @@ func candidatesFor(bind string) ([]netip.Addr, error) {
 	if subnet, err := netip.ParsePrefix(bind); err == nil {
 		all, err := net.InterfaceAddrs()
 		if err != nil {
-			return nil, fmt.Errorf("--bind %s: list this host's addresses: %w", bind, err)
+			return nil, typed.Flagf("--bind", "%s: list this host's addresses: %w", bind, err)
 		}
 		return inSubnet(subnet, ipsOf(all)), refuseLinkLocal(bind, subnet.Addr())
 	}
 	device, err := net.InterfaceByName(bind)
 	if err != nil {
-		return nil, fmt.Errorf("--bind %q is not an IP address, a subnet or an interface: give an address without a port, "+
+		return nil, typed.Flagf("--bind", "%q is not an IP address, a subnet or an interface: give an address without a port, "+
 			"a subnet such as 10.0.0.0/16, or one of this host's interfaces (%s)", bind, interfaceNames())
 	}
 	own, err := device.Addrs()
 	if err != nil {
-		return nil, fmt.Errorf("--bind %s: list the interface's addresses: %w", bind, err)
+		return nil, typed.Flagf("--bind", "%s: list the interface's addresses: %w", bind, err)
 	}
 	return ofInterface(ipsOf(own)), nil
 }
@@ -69,7 +70,7 @@ func candidatesFor(bind string) ([]netip.Addr, error) {
 // refuseLinkLocal refuses IPv6 link-local addresses. They work only with a zone, which means nothing on other hosts.
 func refuseLinkLocal(bind string, ip netip.Addr) error {
 	if ip.Unmap().Is6() && ip.IsLinkLocalUnicast() {
-		return fmt.Errorf("--bind %s is link-local: for IPv6, give a global or unique local address", bind)
+		return typed.Flagf("--bind", "%s is link-local: for IPv6, give a global or unique local address", bind)
 	}
 	return nil
 }
@@ -94,13 +95,13 @@ func onlyAddress(bind string, candidates []netip.Addr) (netip.Addr, error) {
 	switch len(candidates) {
 	case 0:
 		if !strings.Contains(bind, "/") {
-			return netip.Addr{}, fmt.Errorf("--bind %s %w (an interface stands for its IPv4 address; for IPv6, give a subnet)", bind, errNoAddress)
+			return netip.Addr{}, typed.Flagf("--bind", "%s %w (an interface stands for its IPv4 address; for IPv6, give a subnet)", bind, errNoAddress)
 		}
-		return netip.Addr{}, fmt.Errorf("--bind %s %w", bind, errNoAddress)
+		return netip.Addr{}, typed.Flagf("--bind", "%s %w", bind, errNoAddress)
 	case 1:
 		return candidates[0], nil
 	}
-	return netip.Addr{}, fmt.Errorf("--bind %s is ambiguous, because it matches the addresses %v: give one of them, or an interface or subnet that has only one", bind, candidates)
+	return netip.Addr{}, typed.Flagf("--bind", "%s is ambiguous, because it matches the addresses %v: give one of them, or an interface or subnet that has only one", bind, candidates)
 }
 
 // ipsOf returns each IP address once, in ascending order.

@@ -30,6 +30,7 @@ import (
 	"github.com/raftlock/raftlock/gossip"
 	"github.com/raftlock/raftlock/internal/mtu"
 	"github.com/raftlock/raftlock/internal/storage"
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -304,7 +305,7 @@ func (d *Daemon) openSockets() (err error) {
 		// Holders need these to keep their locks, and to give them back.
 		NeverRefused: []string{api.RaftLock_Session_FullMethodName, api.RaftLock_Renew_FullMethodName, api.RaftLock_Release_FullMethodName},
 	}); err != nil {
-		return fmt.Errorf("application socket (--socket): %w", err)
+		return typed.About("--socket", fmt.Errorf("application socket (--socket): %w", err))
 	}
 	d.undo = append(d.undo, func() { _ = d.app.Close() })
 	if d.admin, err = uds.Listen(uds.Config{
@@ -314,7 +315,7 @@ func (d *Daemon) openSockets() (err error) {
 		Refused:  d.opt.Telemetry.Instruments().Refused,
 		Register: d.registerAdmin,
 	}); err != nil {
-		return fmt.Errorf("administrator's socket (--admin-socket): %w", err)
+		return typed.About("--admin-socket", fmt.Errorf("administrator's socket (--admin-socket): %w", err))
 	}
 	d.undo = append(d.undo, func() { _ = d.admin.Close() })
 	d.sockets = []socketFile{

@@ -13,6 +13,7 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
 	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/internal/storage"
+	"github.com/raftlock/raftlock/internal/typed"
 )
 
 // ErrInUse: another agent runs on the data directory.
@@ -55,16 +56,16 @@ type dataDir struct {
 // locks it until close.
 func openDataDir(path string) (*dataDir, error) {
 	if err := storage.MakeDir(path); err != nil {
-		return nil, fmt.Errorf("data directory (--data-dir): %w", err)
+		return nil, typed.About("--data-dir", fmt.Errorf("data directory (--data-dir): %w", err))
 	}
 	if err := os.Chmod(path, 0o700); errors.Is(err, fs.ErrPermission) {
-		return nil, fmt.Errorf("data directory (--data-dir) must be owned by the agent's user: %w", err)
+		return nil, typed.About("--data-dir", fmt.Errorf("data directory (--data-dir) must be owned by the agent's user: %w", err))
 	} else if err != nil {
-		return nil, fmt.Errorf("data directory (--data-dir): %w", err)
+		return nil, typed.About("--data-dir", fmt.Errorf("data directory (--data-dir): %w", err))
 	}
 	lock, err := os.OpenFile(filepath.Join(path, lockFile), os.O_CREATE|os.O_RDWR|unix.O_CLOEXEC, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("data directory (--data-dir): %w", err)
+		return nil, typed.About("--data-dir", fmt.Errorf("data directory (--data-dir): %w", err))
 	}
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		_ = lock.Close()

@@ -1,12 +1,12 @@
 package daemon
 
 import (
-	"fmt"
 	"net"
 	"os"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/uds"
 )
 
@@ -41,10 +41,10 @@ func listensAt(l net.Listener, path string) bool {
 func (o Options) CheckActivatedGroup(path string) error {
 	var file unix.Stat_t
 	if err := unix.Stat(path, &file); err != nil {
-		return fmt.Errorf("--socket-group %q: cannot find out the group of %s, which systemd has created (%w): remove the setting, and set SocketGroup= in raftlock.socket", o.SocketGroup, path, err)
+		return typed.Flagf("--socket-group", "%q: cannot find out the group of %s, which systemd has created (%w): remove the setting, and set SocketGroup= in raftlock.socket", o.SocketGroup, path, err)
 	}
 	if gid, err := uds.GroupID(o.SocketGroup); err != nil || int(file.Gid) != gid {
-		return fmt.Errorf("--socket-group %q: systemd has created %s for the group %d, whose members could use it: set SocketGroup= in raftlock.socket and restart that unit, or remove the setting", o.SocketGroup, path, file.Gid)
+		return typed.Flagf("--socket-group", "%q: systemd has created %s for the group %d, whose members could use it: set SocketGroup= in raftlock.socket and restart that unit, or remove the setting", o.SocketGroup, path, file.Gid)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/internal/mtu"
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/telemetry/key"
 	"github.com/raftlock/raftlock/trust"
@@ -30,17 +31,17 @@ func (o Options) trust() trust.Config {
 // acceptsPlaintext reports whether a peer may connect without a key.
 func (o Options) acceptsPlaintext() bool { return o.trust().Plaintext }
 
-// whyKeyIsNeeded names a setting that only makes sense with other agents, or returns "".
-func (o Options) whyKeyIsNeeded() string {
+// whyKeyIsNeeded names a setting that only makes sense with other agents, or returns nil.
+func (o Options) whyKeyIsNeeded() error {
 	switch bind, err := o.resolveBind(); {
 	case errors.Is(err, errNoAddress) || err == nil && !bind.IsLoopback():
-		return fmt.Sprintf("--bind %s can be reached by others", o.Bind)
+		return typed.Flagf("--bind", "%s can be reached by others", o.Bind)
 	case len(o.Join) > 0:
-		return "--join names other agents"
+		return typed.Flagf("--join", "names other agents")
 	case o.Expect > 1:
-		return fmt.Sprintf("--expect %d waits for other agents", o.Expect)
+		return typed.Flagf("--expect", "%d waits for other agents", o.Expect)
 	}
-	return ""
+	return nil
 }
 
 // validateKeys checks that the key file and the certificates can be loaded.
@@ -49,9 +50,9 @@ func (o Options) validateKeys() error {
 	switch why := o.whyKeyIsNeeded(); {
 	case o.KeyFile != "":
 	case o.RequireKey:
-		missing = errors.New("--require-key needs --key-file: an agent without a key cannot require one from its peers")
-	case why != "" && !o.InsecurePlaintext:
-		missing = fmt.Errorf("%s, so the agents need a key: make one with \"(umask 077; set -o noclobber; raftlock-sidecar key new > cluster.key)\", "+
+		missing = typed.Flagf("--require-key", "needs --key-file: an agent without a key cannot require one from its peers")
+	case why != nil && !o.InsecurePlaintext:
+		missing = fmt.Errorf("%w, so the agents need a key: make one with \"(umask 077; set -o noclobber; raftlock-sidecar key new > cluster.key)\", "+
 			"copy this file to every host, and name it with --key-file. Or trust everybody who reaches the ports, with --insecure-plaintext. "+
 			"A single agent on loopback needs no key: give it --expect 1 and no --join, or try it out with --dev", why)
 	}
@@ -62,7 +63,7 @@ func (o Options) validateKeys() error {
 }
 
 // keyRemarks returns warnings about the parts of key and certificate files that cannot be used.
-func (o Options) keyRemarks() []string {
+func (o Options) keyRemarks() []error {
 	return append(o.trust().Warnings(), trust.ServerCertificateWarnings(o.TenantPort.Cert, o.TenantPort.Key)...)
 }
 

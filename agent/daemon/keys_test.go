@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -180,7 +181,7 @@ func TestEveryPEMFileIsCheckedForDamage(t *testing.T) {
 	} {
 		*path = filepath.Join(t.TempDir(), "cut.pem")
 		write(t, *path, "a title\n-----BEGIN CERTIFICATE-----\nMII")
-		if got := strings.Join(o.Remarks(), "\n"); !strings.Contains(got, flag+" "+*path+": the block at line 2 is damaged") {
+		if got := fmt.Sprint(o.Remarks()); !strings.Contains(got, flag+" "+*path+": the block at line 2 is damaged") {
 			t.Errorf("%s: got %q", flag, got)
 		}
 	}

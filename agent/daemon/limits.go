@@ -44,9 +44,9 @@ func (o Options) validateLimits(bad complain) {
 		flag string
 		b    Limit
 	}{{"--limit-rate", o.LimitRate}, {"--limit-burst", o.LimitBurst}, {"--limit-concurrent", o.LimitConcurrent}} {
-		bad(l.b < 1 && l.b != noLimit, "%s %s would refuse every request: give 1 or more, or off", l.flag, l.b)
+		bad(l.b < 1 && l.b != noLimit, l.flag, "%s would refuse every request: give 1 or more, or off", l.b)
 	}
-	bad(o.LimitBurst == noLimit && o.LimitRate != noLimit, "--limit-burst cannot be off while --limit-rate is %s: set a burst size, or turn both off", o.LimitRate)
+	bad(o.LimitBurst == noLimit && o.LimitRate != noLimit, "--limit-burst", "cannot be off while --limit-rate is %s: set a burst size, or turn both off", o.LimitRate)
 }
 
 func (o Options) limits() limit.Config {

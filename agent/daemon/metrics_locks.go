@@ -1,12 +1,12 @@
 package daemon
 
 import (
-	"fmt"
 	"regexp"
 	"strings"
 
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/telemetry"
 )
 
@@ -28,29 +28,29 @@ func (o Options) MetricsPatterns() (patterns []telemetry.Pattern) {
 }
 
 func (o Options) validateMetricsLocks(bad complain) {
-	bad(len(o.MetricsLocks) > metricsLocksMax, "--metrics-locks has %d patterns, but at most %d are allowed: join similar locks with *", len(o.MetricsLocks), metricsLocksMax)
+	bad(len(o.MetricsLocks) > metricsLocksMax, "--metrics-locks", "has %d patterns, but at most %d are allowed: join similar locks with *", len(o.MetricsLocks), metricsLocksMax)
 	given := map[string]bool{}
 	for _, item := range o.MetricsLocks {
 		label, pattern, paired := strings.Cut(item, "=")
 		if !paired {
-			bad(true, "--metrics-locks %.80q: give a label and a pattern, as in billing=billing/*", item)
+			bad(true, "--metrics-locks", "%.80q: give a label and a pattern, as in billing=billing/*", item)
 			continue
 		}
-		bad(!metricsLabel.MatchString(label), "--metrics-locks %.80q: a label has 1 to 63 of the characters a-z, A-Z, 0-9, '_', '.' and '-', and begins with a letter or digit", item)
-		bad(given[label], "--metrics-locks %.80q: this label is given twice; each pattern needs its own", item)
+		bad(!metricsLabel.MatchString(label), "--metrics-locks", "%.80q: a label has 1 to 63 of the characters a-z, A-Z, 0-9, '_', '.' and '-', and begins with a letter or digit", item)
+		bad(given[label], "--metrics-locks", "%.80q: this label is given twice; each pattern needs its own", item)
 		given[label] = true
 		complaint := command.ValidName(pattern)
-		bad(complaint != "", "--metrics-locks %.80q: the pattern %s", item, strings.TrimPrefix(complaint, "lock: "))
+		bad(complaint != "", "--metrics-locks", "%.80q: the pattern %s", item, strings.TrimPrefix(complaint, "lock: "))
 	}
 }
 
 // metricsLocksRemarks warns of patterns that look like regular expressions, or like several items. A lock's
 // name may have any of these characters, so they are not refused.
-func (o Options) metricsLocksRemarks() (remarks []string) {
+func (o Options) metricsLocksRemarks() (remarks []error) {
 	for _, item := range o.MetricsLocks {
 		_, pattern, _ := strings.Cut(item, "=")
 		if i := strings.IndexAny(pattern, `[]{}()|^$\,=`); i >= 0 {
-			remarks = append(remarks, fmt.Sprintf("--metrics-locks %.80q matches only locks with %q in their names: the only wildcards are * and ?", item, pattern[i]))
+			remarks = append(remarks, typed.Flagf("--metrics-locks", "%.80q matches only locks with %q in their names: the only wildcards are * and ?", item, pattern[i]))
 		}
 	}
 	return remarks

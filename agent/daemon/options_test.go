@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -122,7 +123,7 @@ func TestRemarks(t *testing.T) {
 		o := DefaultOptions()
 		o.Name, o.DataDir = "a", t.TempDir()
 		c.change(&o)
-		if got := strings.Join(o.Remarks(), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		if got := o.Remarks(); !strings.Contains(fmt.Sprint(got), c.want) || c.want == "" && len(got) > 0 {
 			t.Errorf("%s: %q", c.name, got)
 		}
 		if err := (&dataDir{path: o.DataDir}).Save("bootstrap", []byte(`{"cluster":"x"}`)); err != nil {

@@ -3,7 +3,6 @@ package daemon
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"maps"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/policy"
 	"github.com/raftlock/raftlock/internal/filewatch"
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/uds"
 )
 
@@ -96,9 +96,9 @@ func readPolicy(path string) (*policy.Policy, []string, error) {
 // parsePolicy takes the results of filewatch.Read.
 func parsePolicy(path string, content []string, err error) (*policy.Policy, error) {
 	if missing := (*fs.PathError)(nil); errors.As(err, &missing) {
-		return nil, fmt.Errorf("--policy-file %s: %w", path, missing.Err)
+		return nil, typed.Flagf("--policy-file", "%s: %w", path, missing.Err)
 	} else if err != nil {
-		return nil, fmt.Errorf("--policy-file %w", err)
+		return nil, typed.Flagf("--policy-file", "%w", err)
 	}
 	p, err := policy.Parse(path, content[0])
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/uds"
 )
 
@@ -38,8 +39,8 @@ func (o Options) exposedSecrets() (errs []error) {
 			continue
 		}
 		if who := o.otherReaders(s.path); who != "" {
-			errs = append(errs, fmt.Errorf("%s %s: %s can read this file, and with it %s: make the agent's user its owner, and run chmod 600 on it. "+
-				"If you do not trust them, replace the secret too", s.flag, s.path, who, s.use))
+			errs = append(errs, typed.Flagf(s.flag, "%s: %s can read this file, and with it %s: make the agent's user its owner, and run chmod 600 on it. "+
+				"If you do not trust them, replace the secret too", s.path, who, s.use))
 		}
 	}
 	return errs

@@ -20,6 +20,7 @@ import (
 	"github.com/raftlock/raftlock/agent"
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
 	"github.com/raftlock/raftlock/internal/mtu"
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -51,31 +52,31 @@ var clusterIDForm = regexp.MustCompile(`^[0-9a-f]{32}(-[0-9]+-[0-9a-f]{8})?$`)
 func (o Options) validateTenantPort(bad complain) {
 	t := o.TenantPort
 	if t.File == "" {
-		bad(cmp.Or(t.Listen, t.Cert, t.Key, t.Audience) != "" || len(t.FormerClusters) > 0, "--tenants-file is missing: the other --tenants flags need it")
+		bad(cmp.Or(t.Listen, t.Cert, t.Key, t.Audience) != "" || len(t.FormerClusters) > 0, "--tenants-file", "is missing: the other --tenants flags need it")
 		return
 	}
 	bad(o.KeyFile == "" || o.trust().Plaintext,
-		"--tenants-file needs --key-file, and no --insecure-plaintext: otherwise a tenant could join as an agent, and take any lock")
+		"--tenants-file", "needs --key-file, and no --insecure-plaintext: otherwise a tenant could join as an agent, and take any lock")
 	_, port, _ := net.SplitHostPort(t.Listen)
 	_, err := strconv.ParseUint(port, 10, 16)
-	bad(t.Listen != "" && err != nil, "--tenants-listen %q: give host:port with a port up to 65535, such as 10.0.0.1:7953", t.Listen)
+	bad(t.Listen != "" && err != nil, "--tenants-listen", "%q: give host:port with a port up to 65535, such as 10.0.0.1:7953", t.Listen)
 	bad(t.Audience != "" && os.Getenv("KUBERNETES_SERVICE_HOST") == "",
-		"--tenants-audience works only in a Kubernetes pod, and KUBERNETES_SERVICE_HOST is not set: remove the flag, and list tokens in the tenants file")
+		"--tenants-audience", "works only in a Kubernetes pod, and KUBERNETES_SERVICE_HOST is not set: remove the flag, and list tokens in the tenants file")
 	for _, id := range t.FormerClusters {
-		bad(!clusterIDForm.MatchString(id), "--tenants-former-clusters %q: give a cluster's id, as raftlock snapshot inspect prints it", id)
+		bad(!clusterIDForm.MatchString(id), "--tenants-former-clusters", "%q: give a cluster's id, as raftlock snapshot inspect prints it", id)
 	}
 	quiet := slog.New(slog.DiscardHandler) // openTenantPort logs the same lines later
 	if _, err := tenants.Open(tenants.Config{Path: t.File, Store: checkedData(o.DataDir), Log: quiet}); err != nil {
 		for line := range strings.Lines(err.Error()) {
-			bad(true, "--tenants-file: %s", strings.TrimSpace(line))
+			bad(true, "", "%w", typed.About("--tenants-file", fmt.Errorf("--tenants-file: %s", strings.TrimSpace(line))))
 		}
 	}
 	if t.Cert == "" || t.Key == "" {
-		bad(true, "--tenants-file needs --tenants-cert and --tenants-key: make them with raftlock tenant cert")
+		bad(true, "--tenants-file", "needs --tenants-cert and --tenants-key: make them with raftlock tenant cert")
 		return
 	}
 	_, err = trust.OpenServerCertificate(t.Cert, t.Key, quiet)
-	bad(err != nil, "%v", err)
+	bad(err != nil, "", "%w", err)
 }
 
 // tenantsRemarks returns warnings about the tenants file. validateTenantPort reports its errors.

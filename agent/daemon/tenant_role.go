@@ -30,27 +30,27 @@ const (
 // validateTenant checks the options of RoleTenant.
 func (o Options) validateTenant(bad complain) {
 	if o.Role != RoleTenant {
-		bad(len(o.ServerPins) > 0, "--server-pin is only for --role tenant, but the role is %s: change one of the two", o.Role)
-		bad(o.Prefix != "", "--prefix %.40q is only for --role tenant, but the role is %s, so names would mean other locks than you expect: change one of the two", o.Prefix, o.Role)
+		bad(len(o.ServerPins) > 0, "--server-pin", "is only for --role tenant, but the role is %s: change one of the two", o.Role)
+		bad(o.Prefix != "", "--prefix", "%.40q is only for --role tenant, but the role is %s, so names would mean other locks than you expect: change one of the two", o.Prefix, o.Role)
 		return
 	}
-	bad(len(o.Join) == 0, "--role tenant needs --join: give the host, or host:port, of the servers' port for tenants")
+	bad(len(o.Join) == 0, "--role", "tenant needs --join: give the host, or host:port, of the servers' port for tenants")
 	for _, address := range o.tenantJoin() {
 		host, port, _ := net.SplitHostPort(address)
 		number, err := strconv.ParseUint(port, 10, 16)
-		bad(host == "" || strings.ContainsAny(host, "/@") || err != nil || number == 0, "--join %q: give host or host:port, with a port from 1 to 65535", address)
+		bad(host == "" || strings.ContainsAny(host, "/@") || err != nil || number == 0, "--join", "%q: give host or host:port, with a port from 1 to 65535", address)
 	}
-	bad(o.TokenFile == "", "--role tenant needs --token-file: give the file with the tenant's token")
+	bad(o.TokenFile == "", "--role", "tenant needs --token-file: give the file with the tenant's token")
 	if o.TokenFile != "" {
 		_, err := o.token()
-		bad(err != nil, "%v", err)
+		bad(err != nil, "", "%w", err)
 	}
-	bad(len(o.ServerPins) == 0, "--role tenant needs --server-pin: the cluster's operator has it, from raftlock tenant cert")
+	bad(len(o.ServerPins) == 0, "--role", "tenant needs --server-pin: the cluster's operator has it, from raftlock tenant cert")
 	_, err := trust.ParsePins(o.ServerPins)
-	bad(err != nil, "--server-pin %v", err)
-	bad(o.Prefix != "" && (command.ValidName(o.Prefix) != "" || o.Prefix[0] == '/'), "--prefix %.40q: give the beginning of a lock name, without a leading slash, such as shop/", o.Prefix)
-	bad(o.KeyFile != "" || o.TLSCert != "", "--role tenant has no cluster key and no certificate: remove --key-file and --tls-cert")
-	bad(o.Dev || o.PreferLeader || len(o.Initial) > 0, "--role tenant never votes: remove --dev, --prefer-leader and --initial")
+	bad(err != nil, "--server-pin", "%v", err)
+	bad(o.Prefix != "" && (command.ValidName(o.Prefix) != "" || o.Prefix[0] == '/'), "--prefix", "%.40q: give the beginning of a lock name, without a leading slash, such as shop/", o.Prefix)
+	bad(o.KeyFile != "" || o.TLSCert != "", "--role", "tenant has no cluster key and no certificate: remove --key-file and --tls-cert")
+	bad(o.Dev || o.PreferLeader || len(o.Initial) > 0, "--role", "tenant never votes: remove --dev, --prefer-leader and --initial")
 	if o.MetricsAddr != "" {
 		o.validateMetricsAddr(bad)
 	}
@@ -70,15 +70,15 @@ func (o Options) tenantJoin() (addresses []string) {
 // token reads the token file. Its errors never show the token.
 func (o Options) token() (string, error) {
 	if info, err := os.Stat(o.TokenFile); err == nil && (!info.Mode().IsRegular() || info.Size() > tokenBytesMax) {
-		return "", fmt.Errorf("--token-file %s must be a regular file of at most %d bytes", o.TokenFile, tokenBytesMax)
+		return "", typed.Flagf("--token-file", "%s must be a regular file of at most %d bytes", o.TokenFile, tokenBytesMax)
 	}
 	text, err := os.ReadFile(o.TokenFile)
 	if err != nil {
-		return "", fmt.Errorf("--token-file: %w", err)
+		return "", typed.About("--token-file", fmt.Errorf("--token-file: %w", err))
 	}
 	token := strings.TrimSpace(typed.Text(string(text)))
 	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return "", fmt.Errorf("--token-file %s must have one token and nothing else", o.TokenFile)
+		return "", typed.Flagf("--token-file", "%s must have one token and nothing else", o.TokenFile)
 	}
 	return token, nil
 }

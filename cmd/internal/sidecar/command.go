@@ -262,7 +262,7 @@ func (f *flags) run(cmd *cobra.Command) error {
 			uid: os.Geteuid(), systemd: underSystemd(opt), dataDir: opt.DataDir, auditLog: f.auditLog,
 			sockets: []string{opt.Socket, opt.AdminSocket},
 		}
-		return failure{errors.New(f.origins.addOriginsInBrackets(err.Error()) + in.whatToDo(err))}
+		return failure{errors.New(f.origins.addOrigin(err).Error() + in.whatToDo(err))}
 	}
 }
 
@@ -273,15 +273,7 @@ func (f *flags) validate() error {
 	for _, remark := range f.opt.Remarks() {
 		f.addWarning("%s", f.origins.addOrigin(remark))
 	}
-	err := f.opt.Validate()
-	if err == nil {
-		return nil
-	}
-	lines := strings.Split(err.Error(), "\n")
-	for i, line := range lines {
-		lines[i] = f.origins.addOrigin(line)
-	}
-	return errors.New(strings.Join(lines, "\n"))
+	return f.origins.addOrigins(f.opt.Validate())
 }
 
 // applyDev sets the defaults of --dev, if --dev is given, for all settings that were not

@@ -3,6 +3,8 @@ package sidecar
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +12,8 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"github.com/raftlock/raftlock/internal/typed"
 )
 
 // try runs the command with these environment variables and this standard file.
@@ -220,8 +224,9 @@ func TestClientsVariablesMoveNoAgent(t *testing.T) {
 		t.Errorf("the flag counts less: %s", out)
 	}
 	from := origins{"socket": "RAFTLOCK_SOCKET", "data-dir": "--data-dir"}
-	const want = "socket (--socket, given by RAFTLOCK_SOCKET): in use; data (--data-dir): full"
-	if got := from.addOriginsInBrackets("socket (--socket): in use; data (--data-dir): full"); got != want {
+	inUse := fmt.Errorf("start: %w", typed.About("--socket", errors.New("in use")))
+	const want = "RAFTLOCK_SOCKET: start: in use\n--data-dir is full\n--socket is only a word here"
+	if got := from.addOrigins(errors.Join(inUse, errors.Join(typed.Flagf("--data-dir", "is full"), errors.New("--socket is only a word here")))); got.Error() != want {
 		t.Errorf("%q", got)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/daemon"
 	"github.com/raftlock/raftlock/agent/local/audit"
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/telemetry"
 )
 
@@ -25,7 +26,7 @@ func runWithTelemetry(ctx context.Context, opt daemon.Options, auditLog string) 
 	}()
 	if auditLog != "" {
 		if opt.Audit, err = audit.Open(auditLog, opt.Log); err != nil {
-			return fmt.Errorf("%w (--audit-log)", err)
+			return typed.About("--audit-log", fmt.Errorf("%w (--audit-log)", err))
 		}
 		defer opt.Audit.Close()
 		opt.AuditPath = auditLog

@@ -47,26 +47,26 @@ func (o origins) record(s *pflag.FlagSet, origin func(flag string) string) {
 	})
 }
 
-// addOrigin adds the origin of a setting to an error text that begins with its flag.
-func (o origins) addOrigin(complaint string) string {
-	name, found := strings.CutPrefix(complaint, "--")
-	name, _, _ = strings.Cut(name, " ")
-	origin := o[strings.TrimRight(name, ":,")]
-	if !found || origin == "" || strings.HasPrefix(origin, "--") {
-		return complaint
+// addOrigin puts the variable, or the line of the file, before an error about a setting that came from there.
+func (o origins) addOrigin(err error) error {
+	about, _ := errors.AsType[typed.FlagError](err)
+	origin := o[strings.TrimPrefix(about.Flag, "--")]
+	if origin == "" || strings.HasPrefix(origin, "--") {
+		return err
 	}
-	return origin + ": " + complaint
+	return fmt.Errorf("%s: %w", origin, err)
 }
 
-// addOriginsInBrackets adds the origin to each setting that an error text names in the
-// form "(--socket)".
-func (o origins) addOriginsInBrackets(text string) string {
-	for name, origin := range o {
-		if !strings.HasPrefix(origin, "--") {
-			text = strings.ReplaceAll(text, "(--"+name+")", "(--"+name+", given by "+origin+")")
-		}
+// addOrigins calls addOrigin for each error of a list that errors.Join has made. err may be nil.
+func (o origins) addOrigins(err error) (all error) {
+	list, joined := err.(interface{ Unwrap() []error })
+	if !joined {
+		return o.addOrigin(err)
 	}
-	return text
+	for _, err := range list.Unwrap() {
+		all = errors.Join(all, o.addOrigins(err))
+	}
+	return all
 }
 
 // load sets each flag that was not given on the command line. It takes the value from the
