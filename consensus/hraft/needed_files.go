@@ -151,6 +151,9 @@ func (s notedSnapshots) replaced() bool {
 func (s notedSnapshots) Create(version raft.SnapshotVersion, index, term uint64,
 	configuration raft.Configuration, configurationIndex uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
+	if s.replaced() {
+		return nil, fmt.Errorf("%s was replaced while the agent ran, and now has other data", filepath.Dir(s.dir))
+	}
 	sink, err := s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
 	if err != nil {
 		return nil, err

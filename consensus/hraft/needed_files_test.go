@@ -117,4 +117,7 @@ func TestNoSnapshotIsWrittenAmongOtherData(t *testing.T) {
 			t.Errorf("%s: the snapshot is postponed: %v, want %v", step.name, got, step.refused)
 		}
 	}
+	if _, err := s.Snapshots.Create(1, 30, 1, raft.Configuration{}, 1, nil); err == nil {
+		t.Error("a snapshot from the leader is stored among the other data")
+	}
 }
