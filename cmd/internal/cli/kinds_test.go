@@ -322,7 +322,7 @@ func TestWatchFails(t *testing.T) {
 	}
 	for reason, want := range map[raftlockv1.Reason]int{raftlockv1.Reason_REASON_UNSUPPORTED: 75, raftlockv1.Reason_REASON_DENIED: 77} {
 		a.Refuse(reason)
-		if code, _, errs := typed("watch", "--socket", socket); code != want || !strings.Contains(errs, "; ") {
+		if code, _, errs := typed("watch", "--socket", socket); code != want || !strings.Contains(errs, "as the test wants") {
 			t.Errorf("%v: %d, %q", reason, code, errs)
 		}
 	}
