@@ -511,9 +511,10 @@ var (
 		Cure: "renew the expired certificate, and check those of the other hosts: see {manual}",
 	})
 	CorrectKeys = row(Row{
-		Code: "correct_keys", Severity: Advice, Manual: "docs/operate.md#keys-and-certificates",
-		Text: "this agent reaches no quorum, and another fails authentication",
-		Cure: "if outlook names an agent of this cluster, correct the keys or certificates: see {manual}",
+		Code: "correct_keys", Severity: Advice, Hides: []string{"voters_down"}, Manual: "docs/operate.md#keys-and-certificates",
+		Text: "voters are missing, and an agent fails authentication",
+		Cure: "if outlook names an agent of this cluster, correct the keys or certificates: see {manual}; " +
+			"for any other missing voter, see docs/repair.md#a-voter-is-missing",
 	})
 	StartVoters = row(Row{
 		Code: "voters_down", Severity: Advice, Manual: "docs/repair.md#a-voter-is-missing",

@@ -43,7 +43,7 @@ func repair(s raftlock.Status, v summary) []string {
 	case s.Conditions.Worst() == health.TooFewVoters: // the leader may have removed dead voters by now
 		advice.Add(finding.ReplaceHost.New())
 	}
-	if !s.HasQuorum && len(advice) > 0 && failsAuthentication(s) { // the voters may all run
+	if (!s.HasQuorum || len(v.gone) > 0) && len(advice) > 0 && failsAuthentication(s) { // the voters may all run
 		advice = slices.Insert(advice, 0, finding.CorrectKeys.New())
 	}
 	return unexplained(s, advice)
