@@ -86,7 +86,7 @@ func (in installation) storageCure(err error) string {
 		return "\nIf the kernel's log (dmesg) shows disk errors, repair the file system. Otherwise make its mount writable." +
 			" In a systemd unit, list the directory in ReadWritePaths=" + lastResort
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		return "\nFree some space outside it, or enlarge the disk or the quota, and start the agent again"
+		return "\nIts disk or quota lacks space (df -h) or inodes (df -i). Free what is lacking outside this directory, or add more, and start the agent again"
 	case errors.Is(err, syscall.EFBIG):
 		return "\nRaise the limit on the size of the agent's files (ulimit -f, LimitFSIZE=), and start it again"
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE), errors.Is(err, syscall.ENOMEM):

@@ -66,7 +66,7 @@ func TestWhatToDo(t *testing.T) {
 		{"a read-only socket beside data", byHand, pathError("/run/a.sock.lock", syscall.EROFS), []string{"--socket"}, "--data-dir"},
 		{"an I/O error", byHand, pathError(raft, syscall.EIO), []string{keep, "dmesg"}, "empty"},
 		{"a quota", byHand, &os.LinkError{Op: "rename", New: raft, Err: syscall.EDQUOT}, []string{keep, "quota"}, "recover.md"},
-		{"a full disk of which a library kept only the text", byHand, storage.Mark(errors.New(`err: "write journal: no space left on device"`)), []string{keep, "Free some space"}, "dmesg"},
+		{"a full disk of which a library kept only the text", byHand, storage.Mark(errors.New(`err: "write journal: no space left on device"`)), []string{keep, "df -h", "df -i"}, "dmesg"},
 		{"a limit on the size of files", byHand, storage.Mark(errors.New("file resize error: truncate raft.db: file too large")), []string{keep, "LimitFSIZE"}, "dmesg"},
 		{"no memory for mmap", byHand, storage.Mark(syscall.ENOMEM), []string{keep, "memory"}, "recover.md"},
 		{"read-only data", unit, pathError(raft, syscall.EROFS), []string{"ProtectSystem", "ReadWritePaths=" + dir}, "mount"},
