@@ -31,5 +31,5 @@ func (t Text) String() string {
 const Drained = "this host's agent is being drained, and accepts no new locks"
 
 // DeadSocket explains a socket that refuses connections. Its file exists, so the path is probably right.
-const DeadSocket = "nobody listens on this socket file: the agent is down, or the file is an old one, " +
+const DeadSocket = "nobody listens on this socket file: if the agent runs, the file is an old one, " +
 	"as in a container that mounts it instead of its directory"

@@ -98,7 +98,7 @@ export function unreachable(path: string, code: string | undefined): string {
   const why = `cannot reach the agent at ${path}: ${code}`;
   if (code !== 'ECONNREFUSED') return why;
   return (
-    `${why}; nobody listens on this socket file: the agent is down, or the file is an old one, ` +
+    `${why}; nobody listens on this socket file: if the agent runs, the file is an old one, ` +
     'as in a container that mounts it instead of its directory'
   );
 }

@@ -79,7 +79,7 @@ def why_not_connected(err: OSError) -> str:
     why = err.strerror or str(err)
     if isinstance(err, ConnectionRefusedError):
         why += (
-            "; nobody listens on this socket file: the agent is down, or the file is an old one,"
+            "; nobody listens on this socket file: if the agent runs, the file is an old one,"
             " as in a container that mounts it instead of its directory"
         )
     return why

@@ -71,7 +71,7 @@ final class Connection implements AutoCloseable {
     String why = "cannot reach the agent at " + path + ": " + failure.getMessage();
     if (failure instanceof ConnectException) { // this is how Java reports ECONNREFUSED
       why +=
-          "; nobody listens on this socket file: the agent is down, or the file is an old one, as"
+          "; nobody listens on this socket file: if the agent runs, the file is an old one, as"
               + " in a container that mounts it instead of its directory";
     }
     return why;
