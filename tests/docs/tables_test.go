@@ -188,7 +188,7 @@ var marked = regexp.MustCompile("`([^`]+)`")
 
 var (
 	// messageLine matches the lines of docs/operate.md that quote messages.
-	messageLine = regexp.MustCompile(`(?m)^(### |Also: |Messages: ).*`)
+	messageLine = regexp.MustCompile("(?m)^(### |Also: |Messages: ).*|^\\| `[^|]*[^:]` \\|")
 	searchOfLog = regexp.MustCompile(`journalctl .*grep (?:-E )?'([^']+)'`)
 )
 
