@@ -149,7 +149,7 @@ func TestPageInBrowser(t *testing.T) {
 		t.Errorf("%d rows are drawn", rows)
 	}
 	var title string
-	if p.Read("document.title", &title); !strings.HasPrefix(title, "n3 is missing") {
+	if p.Read("document.title", &title); !strings.HasPrefix(title, "1 of 3 voters missing: n3.") {
 		t.Errorf("a name was taken for HTML: the title is %q", title)
 	}
 }
