@@ -12,7 +12,7 @@ from typing import Any
 import raftlock
 
 kind, name = sys.argv[1:3]
-ttl, grace, at_most = (int(millis) / 1000 or None for millis in sys.argv[3:6])
+ttl, grace, at_most = (int(millis) / 1000 for millis in sys.argv[3:6])
 options: dict[str, Any] = {key: value for key, value in {"ttl": ttl, "grace": grace}.items() if value}
 for_work: queue.SimpleQueue[str] = queue.SimpleQueue()
 handles: list[raftlock.Lock] = []
@@ -70,7 +70,7 @@ def read_commands(start: Callable[[str], object]) -> None:
 
 def with_threads() -> None:
     client = raftlock.Client(**options)
-    election = raftlock.Election(client, name, hold_at_most=at_most)
+    election = raftlock.Election(client, name, hold_at_most=at_most or None)
     calls: dict[str, Callable[[], None]] = {
         "stop": election.stop,
         "resign": election.resign,
@@ -104,7 +104,7 @@ def with_threads() -> None:
 
 async def with_asyncio() -> None:
     client = raftlock.AsyncClient(**options)
-    election = raftlock.AsyncElection(client, name, hold_at_most=at_most)
+    election = raftlock.AsyncElection(client, name, hold_at_most=at_most or None)
 
     async def call(command: str) -> None:
         with reporting(f"done {command}", "error"):
