@@ -75,7 +75,7 @@ func TestAPodIsToldWhyItIsRefused(t *testing.T) {
 	for cause, a := range map[string]*agent{"token": guess, "--server-pin": c.start("pin", flags...)} {
 		a.expect(exitDenied, cause, "run", "x", "--", "true")
 		a.expect(exitDenied, cause, "get", "x")
-		a.expect(exitDenied, "ask the cluster's operator\n$", "admin", "force-release", "x")
+		a.expect(exitDenied, cause, "admin", "force-release", "x")
 		a.expect(1, "healthy: +no: .*"+cause, "status")
 	}
 	must(t, os.Link(filepath.Join(c.Dir, "shop.token"), token+".new"))
