@@ -18,11 +18,14 @@ func (v *voter) takePlain(lock string, ttl time.Duration) {
 
 // entriesIn returns how many entries are applied in the given time from now on.
 func (v *voter) entriesIn(d time.Duration) uint64 {
-	var before, after uint64
-	v.node.Inspect(func(s *fsm.State) { before = s.Index() })
+	before := v.lastApplied()
 	time.Sleep(d)
-	v.node.Inspect(func(s *fsm.State) { after = s.Index() })
-	return after - before
+	return v.lastApplied() - before
+}
+
+func (v *voter) lastApplied() (index uint64) {
+	v.node.Inspect(func(s *fsm.State) { index = s.Index() })
+	return index
 }
 
 func TestTicksOnlyWhileNeeded(t *testing.T) {
@@ -33,8 +36,10 @@ func TestTicksOnlyWhileNeeded(t *testing.T) {
 		if n := v.entriesIn(time.Minute); n != 0 {
 			t.Errorf("an idle cluster wrote %d entries", n)
 		}
+		acquired := v.lastApplied() + 1 // a tick can be applied before takePlain returns
 		v.takePlain("x", 20*time.Second)
-		if n := v.entriesIn(5*tickInterval + time.Second); n != 2+5 {
+		time.Sleep(5*tickInterval + time.Second)
+		if n := v.lastApplied() - acquired; n != 2+5 {
 			t.Errorf("%d ticks, want two at once and then five", n)
 		}
 		v.freedAfter("x", time.Now())
