@@ -42,6 +42,9 @@ func TestComposeFile(t *testing.T) {
 		if s.Networks["peers"] == nil || s.Networks["peers"].Ipv4Address != *s.Environment["RAFTLOCK_BIND"] {
 			t.Errorf("%s binds to an address that it does not have", name)
 		}
+		if s.Environment["RAFTLOCK_KEY_FILE"] == nil || s.Environment["RAFTLOCK_INSECURE_PLAINTEXT"] != nil {
+			t.Errorf("%s admits agents without a key", name)
+		}
 		if s.HealthCheck != nil {
 			t.Errorf("%s: the image has the health check", name)
 		}
@@ -55,10 +58,7 @@ func TestComposeFile(t *testing.T) {
 		t.Errorf("%d voters and %d forwarders", voters, forwarders)
 	}
 	if !p.Networks["peers"].Internal {
-		t.Error("the network of plain text can be reached from outside")
-	}
-	if p.Networks["peers"].DriverOpts["com.docker.network.bridge.inhibit_ipv4"] != "true" {
-		t.Error("the host's users can reach the network of plain text")
+		t.Error("the agents' network can be reached from outside")
 	}
 }
 

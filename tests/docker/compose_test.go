@@ -23,7 +23,7 @@ func TestCompose(t *testing.T) {
 		t.Errorf("Compose asked a registry for the image:\n%s", out)
 	}
 	s.await(fiveVoters, inForwarder+"status")
-	s.want("^$", "ip -4 -o address show to 10.89.7.0/24") // with one, any user of the host could join
+	s.want(`keys: +[0-9a-f]{8}`, inForwarder+"status")
 	s.want("^0$", "docker wait raftlock-app-1")
 	s.want("held by uid:1000", "docker compose logs app")
 	token := s.want(`(\d+)$`, inForwarder+"acquire kept --owner test --ttl 10m")

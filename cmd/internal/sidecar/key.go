@@ -4,6 +4,7 @@ package sidecar
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -29,22 +30,20 @@ all agents have it, delete the old one on all hosts.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	create := &cobra.Command{
-		Use:   "new",
+		Use:   "new [FILE]",
 		Short: "Print a new key",
-		Long:  `Print a new key. If the output is an empty file, only its owner keeps access.`,
+		Long: `Print a new key. If the output is an empty file, only its owner keeps access.
+
+With FILE, write the key there, unless FILE has content already. This is for
+containers without a shell.`,
 		Example: `  (umask 077; set -o noclobber; raftlock-sidecar key new > cluster.key)  # then copy it to all hosts
   raftlock-sidecar key new >> cluster.key                                # rotate: add to a fresh copy`,
-		Args:              noArguments,
-		ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			line, err := trust.NewLine(rand.Reader)
-			if err == nil {
-				err = hideFromOthers(cmd.OutOrStdout())
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return asFailure(printKey(cmd.OutOrStdout()))
 			}
-			if err == nil {
-				_, err = fmt.Fprintln(cmd.OutOrStdout(), line)
-			}
-			return asFailure(err)
+			return asFailure(createKeyFile(args[0]))
 		},
 	}
 	show := &cobra.Command{
@@ -68,6 +67,29 @@ Ids are not secret.`,
 	}
 	cmd.AddCommand(create, show)
 	return cmd
+}
+
+func printKey(output io.Writer) error {
+	line, err := trust.NewLine(rand.Reader)
+	if err == nil {
+		err = hideFromOthers(output)
+	}
+	if err == nil {
+		_, err = fmt.Fprintln(output, line)
+	}
+	return err
+}
+
+// createKeyFile writes a new key into a missing or empty file, and leaves any other file as it is.
+func createKeyFile(path string) error {
+	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
+		return nil
+	}
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	return errors.Join(printKey(file), file.Close())
 }
 
 // hideFromOthers leaves a new file to its owner, because shell redirection usually makes it world-readable. A file

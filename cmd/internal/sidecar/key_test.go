@@ -76,3 +76,20 @@ func TestKeyNewExamplesKeepAnExistingKey(t *testing.T) {
 		t.Errorf("the file has %q, want %q: %v", got, want, err)
 	}
 }
+
+func TestKeyNewKeepsTheKeyOfAFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "cluster.key")
+	var ids [2]string
+	for i := range ids {
+		if code, stdout, stderr := try(nil, "", "key", "new", path); code != 0 || stdout+stderr != "" {
+			t.Fatalf("key new: exit status %d, %q, %q", code, stdout, stderr)
+		}
+		_, ids[i], _ = try(nil, "", "key", "show", path)
+	}
+	if strings.Count(ids[0], "\n") != 1 || ids[1] != ids[0] {
+		t.Errorf("the file had the keys %q, and then %q", ids[0], ids[1])
+	}
+	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
+		t.Errorf("the file's mode is %v, %v", info.Mode(), err)
+	}
+}
