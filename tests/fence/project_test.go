@@ -46,10 +46,11 @@ type site struct {
 	pg, maria store
 	agent     *devagent.Agent
 	env       []string
+	pycache   string // the directory for Python's bytecode
 }
 
 func startSite(t *testing.T) site {
-	s := site{pg: startPostgres(t), maria: startMySQL(t), agent: devagent.Start(t, bin)}
+	s := site{pg: startPostgres(t), maria: startMySQL(t), agent: devagent.Start(t, bin), pycache: t.TempDir()}
 	s.maria.asAdmin().connect(t).run("CREATE DATABASE shop; GRANT ALL ON shop.* TO app@localhost; CREATE TABLE shop.reports (line TEXT, id INT PRIMARY KEY);")
 	s.maria.Client[len(s.maria.Client)-1] = "shop"
 	tree, err := filepath.Abs(root)
@@ -78,10 +79,15 @@ type project struct {
 	dir string
 }
 
+// longWaits raises the recipes' timeouts. In contend, one caller waits for the lock while the next one starts,
+// which can take more than 10 s on a busy host.
+var longWaits = strings.NewReplacer(
+	`"report", timeout=10)`, `"report", timeout=120)`, ".timeout(Duration.ofSeconds(10))", ".timeout(Duration.ofSeconds(120))")
+
 func (p *project) write(name, text string) {
 	path := filepath.Join(p.dir, name)
 	must(p.t, os.MkdirAll(filepath.Dir(path), 0o700))
-	must(p.t, os.WriteFile(path, []byte(text), 0o600))
+	must(p.t, os.WriteFile(path, []byte(longWaits.Replace(text)), 0o600))
 }
 
 // writeChanged writes code with a mistake in it.
@@ -203,9 +209,16 @@ func (p *project) needsFile(path, missing string) {
 	}
 }
 
+// usePython lets Python keep the libraries' bytecode. Otherwise each program would compile them for seconds.
 func (p *project) usePython() {
 	python, env := devagent.Python(p.t, root)
-	p.env = append(append(p.env, env...), "PYTHON="+python)
+	p.env = append(append(p.env, env...), "PYTHON="+python, "PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX="+p.pycache)
+	// A file takes the place of the project's own bytecode, because Python can miss a change within the same second.
+	dir, err := filepath.EvalSymlinks(p.dir)
+	must(p.t, err)
+	own := filepath.Join(p.pycache, dir)
+	must(p.t, os.MkdirAll(filepath.Dir(own), 0o700))
+	must(p.t, os.WriteFile(own, nil, 0o600))
 }
 
 func (p *project) useNode(packages string) {
