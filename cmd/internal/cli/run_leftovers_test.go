@@ -2,6 +2,8 @@ package cli
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -65,7 +67,7 @@ func TestStoppedLeftoversFailTheRun(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			a, socket := startAgent(t)
-			// The leftover is ready some time after the command has gone. An earlier signal would count as one for the command.
+			// The leftover is ready some time after the command has gone. The shell catches SIGINT, so an earlier one would count as one for it.
 			const script = `(while [ -e /proc/$$ ]; do sleep 0.01; done; sleep 0.7; echo ready; exec sleep 60) &`
 			p := startInGroup(t, socket, append(strings.Fields(c.flags), "a", "--", "sh", "-c", script)...)
 			c.stop(t, a, p)
@@ -73,6 +75,38 @@ func TestStoppedLeftoversFailTheRun(t *testing.T) {
 			p.exits(c.status)
 			p.says(c.says)
 			p.says("the processes that it left running were stopped")
+		})
+	}
+}
+
+// The runner is suspended, so it reports the signal only after the command's end, whichever came first.
+func TestGroupSignalNearTheEndOfTheCommand(t *testing.T) {
+	t.Parallel()
+	const leftover = `(echo ready; while [ -e /proc/$$ ]; do sleep 0.01; done; echo gone; exec sleep 60) & `
+	for _, c := range []struct {
+		name, script string
+		endsFirst    bool
+		status       int
+	}{
+		{"after it", leftover + `until [ -e "$0" ]; do sleep 0.01; done`, true, 76},
+		{"before it", `trap 'exit 0' TERM; ` + leftover + `wait`, false, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			_, socket := startAgent(t)
+			end := filepath.Join(t.TempDir(), "end")
+			p := startInGroup(t, socket, "a", "--", "sh", "-c", c.script, end)
+			p.signal(syscall.SIGSTOP)
+			if c.endsFirst {
+				if err := os.WriteFile(end, nil, 0o600); err != nil {
+					t.Fatal(err)
+				}
+				p.line()
+			}
+			send(t, -p.cmd.Process.Pid, syscall.SIGTERM)
+			p.signal(syscall.SIGCONT)
+			p.rest()
+			p.exits(c.status)
 		})
 	}
 }

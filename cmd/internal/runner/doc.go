@@ -51,6 +51,9 @@
 // After "exec raftlock run", the script's background processes are children of the runner. A daemon
 // that one of them starts later is killed with the job if the warden is killed or paused.
 //
+// A signal to the whole group just after the command's exit can count as one for the command, if that had a
+// handler for it. The run then keeps the command's status, although the signal has ended the leftovers.
+//
 // A signal to just the runner and the witness, as from killall with the program's full path, looks like
 // one to the whole group, so the command does not get it.
 //

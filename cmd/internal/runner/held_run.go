@@ -168,14 +168,15 @@ func (h *heldRun) obey(o order) {
 	if o.Confirmed {
 		h.endConfirmed = true
 	}
+	late := slices.Contains(messages, o.Arrived) && h.cameAfterCommand(o.Arrived)
 	if ends(o.Arrived) {
-		if h.endConfirmed && h.awaitsLeftovers() {
+		if late && h.awaitsLeftovers() {
 			h.cutLeftovers(fmt.Errorf("%w (%v)", errInterrupted, o.Arrived))
 			h.lingerFrom = clock()
 		}
 		h.interruptedBy, h.interruptedAt = o.Arrived, clock()
 	}
-	if isUserSignal(o.Arrived) && h.endConfirmed && !slices.Contains(h.lateSignals, o.Arrived) {
+	if isUserSignal(o.Arrived) && late && !slices.Contains(h.lateSignals, o.Arrived) {
 		h.lateSignals = append(h.lateSignals, o.Arrived)
 	}
 	if isUserSignal(o.Forward) && h.job.succeeded() {
@@ -193,6 +194,13 @@ func (h *heldRun) obey(o order) {
 	if o.Forward != 0 {
 		h.job.forward(o.Forward, o.SentToGroup, h.cfg.SingleChild, h.interruptedAt)
 	}
+}
+
+// cameAfterCommand reports whether a signal that the runner has just reported is one for the leftovers. Until the
+// runner has confirmed the command's end, that is known only if the signal would have killed the command.
+func (h *heldRun) cameAfterCommand(s syscall.Signal) bool {
+	h.job.reap()
+	return h.endConfirmed || h.job.hadLeftovers && !h.job.handlers.has(s)
 }
 
 // checkTimes warns, stops or kills the job if that is due, and returns the time until the next check.
@@ -262,18 +270,26 @@ func (h *heldRun) askForSignals() { go h.line.send(report{Confirm: true}) }
 // awaitLastSignals finds out whether a signal to the whole process group has ended the awaited leftovers. They
 // can be gone before the runner has reported it.
 func (h *heldRun) awaitLastSignals() {
-	if !h.endConfirmed || !h.awaitsLeftovers() {
+	if !h.job.hadLeftovers || !h.awaitsLeftovers() {
 		return
 	}
 	h.setAlarm(0)
-	h.askForSignals()
+	// The answer to the question of leftoversGone can be older than the signal, so another must follow.
+	earlier := h.endedAt != never && !h.endConfirmed
+	if !earlier {
+		h.askForSignals()
+	}
 	for timeout := time.After(lastAnswerTimeout); h.awaitsLeftovers(); {
 		select {
 		case o, alive := <-h.orders:
-			if !alive || o.Confirmed {
+			if !alive || o.Confirmed && !earlier {
 				return
 			}
-			h.obey(order{Arrived: o.Arrived})
+			if o.Confirmed {
+				earlier = false
+				h.askForSignals()
+			}
+			h.obey(order{Arrived: o.Arrived, Confirmed: o.Confirmed})
 		case <-timeout:
 			return
 		}
@@ -410,7 +426,7 @@ func (h *heldRun) leftoversGone() bool {
 	now := clock()
 	if h.endedAt == never {
 		h.endedAt, h.lingerFrom = now, now
-		if h.cause != nil {
+		if h.cause != nil && !h.leftoversCut {
 			h.killAt = min(h.killAt, now+h.cfg.StopTimeout)
 		} else if h.awaitsLeftovers() {
 			h.askForSignals()

@@ -22,6 +22,10 @@ type job struct {
 	status syscall.WaitStatus
 	// orphanCodes tells with which exit statuses the other reaped processes have ended.
 	orphanCodes [256]bool
+	// hadLeftovers is true if other processes may have outlived the command.
+	hadLeftovers bool
+	// handlers tells which signals the command could have survived.
+	handlers handlers
 	// terminated has the processes that got the SIGTERM of the current stop. Some programs, such as
 	// Terraform, take a second one as an order to quit without saving.
 	terminated map[identity]bool
@@ -69,13 +73,19 @@ func startJob(cfg *Config, env []string, runner int, killDue func() time.Duratio
 
 // reap collects the processes that have exited, and reports whether any descendant is left.
 func (j *job) reap() bool {
-	return reap(func(pid int, status syscall.WaitStatus) {
+	if !j.ended {
+		j.handlers.read(j.pid)
+	}
+	orphans := false
+	left := reap(func(pid int, status syscall.WaitStatus) {
 		if pid == j.pid && !j.ended {
 			j.ended, j.status, j.command = true, status, 0
 		} else {
-			j.orphanCodes[uint8(exitCode(status))] = true
+			j.orphanCodes[uint8(exitCode(status))], orphans = true, true
 		}
 	})
+	j.hadLeftovers = j.hadLeftovers || j.ended && (left || orphans)
+	return left
 }
 
 // succeeded reports whether the command's own process has exited with 0.
