@@ -359,3 +359,30 @@ def test_a_worker_that_a_request_starts_waits_with_a_higher_token(kind):
     guarded = ASGIGuard(app, guard, "a")
     asyncio.run(main())
     assert order == [7, 8]
+
+
+@pytest.mark.parametrize("kind", ["task", "thread", "request"])
+def test_a_request_that_awaits_a_write_with_a_higher_token_fails(kind, monkeypatch):
+    def in_thread():
+        with guard.writing("a", 8):
+            pass
+
+    async def work():
+        if kind == "thread":
+            await asyncio.to_thread(in_thread)
+        elif kind == "request":
+            await asgi(guarded, "PUT", "/8", ["8"])
+        else:
+            async with guard.writing("a", 8):
+                pass
+
+    async def app(scope, receive, send):
+        await asyncio.create_task(work())
+
+    monkeypatch.setattr("raftlock._turns.REQUEST_TIMEOUT", 0.02)
+    guard = raftlock.Guard(":memory:")
+    guarded = ASGIGuard(app, guard, "a")
+    with pytest.raises(RuntimeError, match=r"with token 8: the request .* has token 7"):
+        asyncio.run(asgi(guarded, "PUT", "/7", ["7"]))
+    with guard.writing("a", 7):  # the turn is free, and 8 was not stored
+        pass

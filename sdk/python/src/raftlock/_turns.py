@@ -20,6 +20,8 @@ from raftlock._turn_file import TurnFile
 # In seconds: how often a write asks whether it has the turn, and how long it runs before it is logged.
 POLL_EVERY = 0.005
 SLOW_WRITE = 10.0
+# How many seconds a write with a higher token waits for the request that has started it.
+REQUEST_TIMEOUT = 10.0
 
 
 class Write:
@@ -33,6 +35,7 @@ class Write:
         self.thread, self.caller = threading.get_ident(), current_caller()
         self.key: Hashable = resource  # writes with the same key take turns
         self.request: Write | None = None  # the request whose turn this block shares
+        self.behind: Write | None = None  # the request that has started this code, and has a lower token
         self.users = 1  # this block, and those that share its turn
         self.file: TurnFile | None = None
 
@@ -71,6 +74,9 @@ class Turns:
         """Wait for the write's turn in this thread, and keep it during the block."""
         with self._entered(write) as has_turn:
             if not has_turn:
+                for pause in _pauses_behind_request(write):
+                    _refuse_to_block_a_loop(write, "another task")
+                    time.sleep(pause)
                 with non_reentrant(self.mu):
                     self.ended.wait_for(lambda: self._take_or_refuse(write))
                 while not self._take_file(write):
@@ -84,6 +90,8 @@ class Turns:
         """Like turn, but only this task waits."""
         async with contextlib.AsyncExitStack() as stack:
             if not stack.enter_context(self._entered(write)):
+                for pause in _pauses_behind_request(write):
+                    await asyncio.sleep(pause)
                 queue = self.queues.setdefault((asyncio.get_running_loop(), write.key), asyncio.Lock())
                 await stack.enter_async_context(queue)
                 while not (self._take(write) and self._take_file(write)):
@@ -116,6 +124,7 @@ class Turns:
         is_own = any(outer.is_request and outer.caller is write.caller for outer in enclosing)
         while (other := self.writing.get(write.key)) in enclosing and other and other.is_request:
             if write.token > other.token and not is_own:
+                write.behind = other
                 return False  # the next holder's write, in a worker that has inherited the request's context
             other.users += 1
             if write.request is not None:
@@ -159,6 +168,20 @@ class Turns:
             self.ended.notify_all()
         if write.request is not None:
             self._leave(write.request)
+
+
+def _pauses_behind_request(write: Write) -> Iterator[float]:
+    """Yield pauses until write.behind has ended. That request may be waiting for this write, so give up."""
+    end = time.monotonic() + REQUEST_TIMEOUT
+    while write.behind is not None and write.behind.users:
+        if time.monotonic() >= end:
+            raise RuntimeError(
+                f"cannot write to {write.resource!r} with token {write.token}: the request that started this"
+                f" task or thread has token {write.behind.token}, and has not ended within"
+                f" {REQUEST_TIMEOUT:g} s; if it waits for this write, use the request's token"
+            )
+        yield POLL_EVERY
+    write.behind = None
 
 
 def _refuse_to_block_a_loop(write: Write, writer: str) -> None:

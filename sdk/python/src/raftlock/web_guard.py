@@ -107,7 +107,8 @@ class ASGIGuard:
         app.add_middleware(ASGIGuard, guard=raftlock.Guard(path), resource="nightly-report")
 
     It needs asyncio. The application can use guard.writing itself. In a task or thread that a request
-    has started, a block with a higher token than the request's waits for the end of that request.
+    has started, a block with a higher token than the request's waits for the end of that request. After
+    10 s it raises RuntimeError, because the request may be waiting for it.
     """
 
     def __init__(
