@@ -59,11 +59,15 @@ func TestCloseKeepsAllLocksForWorkThatRuns(t *testing.T) {
 }
 
 func TestKeptLocksEndWithTheLockOfTheWork(t *testing.T) {
-	for name, event := range map[string]func(*fake, *Lock){
-		"maximum time": func(*fake, *Lock) { time.Sleep(time.Minute) },
-		"revoked": func(f *fake, l *Lock) {
+	for name, event := range map[string]func(*testing.T, *fake, *Lock){
+		"maximum time": func(*testing.T, *fake, *Lock) { time.Sleep(time.Minute) },
+		"revoked": func(t *testing.T, f *fake, l *Lock) {
 			f.tell(&raftlockv1.SessionResponse{Response: &raftlockv1.SessionResponse_Update{Update: &raftlockv1.Update{
 				Standing: &raftlockv1.Standing{Seq: l.seq, Token: l.token, State: raftlockv1.Standing_STATE_HELD, Revoked: true}}}})
+			if synctest.Wait(); f.holder("work") == 0 || f.holder("other") == 0 {
+				t.Errorf("before the deadline: work %d, other %d", f.holder("work"), f.holder("other"))
+			}
+			time.Sleep(DefaultTTL)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -75,7 +79,7 @@ func TestKeptLocksEndWithTheLockOfTheWork(t *testing.T) {
 				if err := c.Close(); err != nil || f.holder("work") == 0 {
 					t.Fatalf("holder %d: %v", f.holder("work"), err)
 				}
-				event(f, work)
+				event(t, f, work)
 				if synctest.Wait(); f.holder("work") != 0 || f.holder("other") != 0 || !log.has("WARN", name) {
 					t.Errorf("holders: work %d, other %d\n%s", f.holder("work"), f.holder("other"), log)
 				}

@@ -211,6 +211,14 @@ var scenarios = []scenario{
 		t.revoke()
 		t.expectFree()
 	}},
+	{"close-and-revoke", closeRow, with("close"), func(t *trial) {
+		t.startWork(times{ttl: never, grace: time.Millisecond})
+		t.send("close")
+		t.expect("done close")
+		t.revoke()
+		t.expectWarning(revoked)
+		t.expectKeptForWork()
+	}},
 	{"close-until-the-maximum-time", closeRow, func(k kind) bool { return k.has("close") && k.has("maximum") }, func(t *trial) {
 		t.startWork(times{ttl: never, grace: time.Millisecond, atMost: short})
 		t.send("close")

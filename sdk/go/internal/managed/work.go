@@ -125,7 +125,6 @@ func (w *Work) End(ctx context.Context) {
 func (w *Work) watch(ctx context.Context, revokedCause error) {
 	stopped, revoked, lost, told, inGrace := ctx.Done(), w.lock.Revoked(), w.lock.Lost(), w.ctx.Done(), w.inGrace
 	var overdue, grace <-chan time.Time
-	var keptAndRevoked <-chan struct{}
 	holder := w.lock
 	for {
 		select {
@@ -149,11 +148,8 @@ func (w *Work) watch(ctx context.Context, revokedCause error) {
 			inGrace, grace = nil, time.After(w.group.Grace)
 		case <-grace:
 			if keeper := w.endGrace(); keeper != nil {
-				holder, lost, keptAndRevoked = keeper, keeper.Context().Done(), keeper.Revoked()
+				holder, lost = keeper, keeper.Context().Done()
 			}
-		case <-keptAndRevoked:
-			lost, keptAndRevoked = nil, nil
-			holder.StartUnlock()
 		case <-w.returned:
 			if !isClosed(revoked) && !isClosed(lost) { // work can return before its reason is logged
 				return

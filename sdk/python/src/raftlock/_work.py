@@ -178,8 +178,6 @@ class Work:
                 log_later(WARNING, "lock %r was %s; its work must stop", name, self.lock._hold.revocation())
             if now >= self._grace_ends:
                 self.end_grace()
-                if said_revoked and not self.lock._forked():
-                    self._release_if_kept()
             if not (self.keeps_lock() or self.freed.is_set() or self.lock._forked()):
                 self.freed.set()
             if returned:

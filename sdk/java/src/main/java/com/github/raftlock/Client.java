@@ -148,7 +148,7 @@ public final class Client implements AutoCloseable {
    * an interrupt, all this continues in the background.
    *
    * <p>If work still runs after the grace, all locks stay taken until it returns, its maximum time
-   * ends, its lock is revoked or lost, or the process exits.
+   * ends, its lock is lost, or the process exits. A revoked lock is lost at its deadline.
    *
    * <p>If locks are held and the agent is down, it waits up to 5 s for the agent, also in a
    * shutdown hook. A daemon thread then keeps trying until their TTL ends.

@@ -105,11 +105,19 @@ class CloseTest {
   }
 
   @Test
-  void revocationFreesTheLocks() throws Exception {
+  void revocationFreesTheLocksAtTheDeadline() throws Exception {
     leadAndClose(new LockOptions());
     ProcessBuilder admin = new ProcessBuilder("raftlock", "admin", "force-release", "outer");
     admin.environment().put("RAFTLOCK_ADMIN_SOCKET", agent.adminSocket());
-    assertEquals(0, admin.start().waitFor());
+    try (Log log = new Log()) {
+      assertEquals(0, admin.start().waitFor());
+      log.await("revoked");
+    }
+    assertKept();
+    synchronized (client.session) {
+      client.session.works.forEach(work -> work.hold.frozen = client.session.clock.millis());
+      client.session.wake();
+    }
     awaitFree();
   }
 
