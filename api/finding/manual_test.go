@@ -2,6 +2,7 @@ package finding
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -13,39 +14,32 @@ const pageHead = `# Findings
 
 <!-- written by make reference from api/finding/table.go -->
 
-This page lists what an agent can report in [its status](status.md). Search it for the words that you see. Words in braces stand for values.
+This page lists what an agent can report in [its status](status.md), and links to the page that says more. It shows how each finding begins, in one of its wordings, with braces for values. The status has the whole text, and the cure if the observation proves one.
 
-Scripts find the list under ` + "`findings` in `raftlock status --json` and in `GET /cluster/info`. Compare the `code`" + `, because the words can change.
-A finding *hides* those that it explains. An empty cure means that the observation proves none.
+Scripts find the list under ` + "`findings` in `raftlock status --json` and in `GET /cluster/info`. Compare the `code`, because the words can change. If you cannot find your words here, follow the field `manual`" + `.
 `
 
+// Advice has no section: it is not in the JSON, and the status prints all that there is to say.
 var sections = []struct {
 	severity     api.Finding_Severity
 	title, intro string
 }{
-	{Problem, "Problems", "The status says `healthy: no` with the first of these that the agent has. Further ones are warnings, unless they are marked as a *symptom*."},
+	{Problem, "Problems", "The status says `healthy: no` with the first of these that the agent has. Further ones can appear as warnings."},
 	{Starting, "Not ready", "Locks work, but do not stop another agent yet."},
 	{Fault, "Faults", "The status says `degraded`."},
 	{Outlook, "Outlook", "These name a cause, or a change that is planned. By themselves they change no exit status, probe or alert."},
 	{Warning, "Warnings", "These risks last until you act. They change no exit status, probe or alert."},
-	{Advice, "Advice", "`raftlock status` adds these to its text, unless a finding hides them. They are not in the JSON."},
 }
 
 func TestReferenceIsFresh(t *testing.T) {
 	var page strings.Builder
 	page.WriteString(pageHead)
 	for _, s := range sections {
-		head := fmt.Sprintf("\n## %s\n\n%s\n\n| code | it says | cure |\n| --- | --- | --- |\n", s.title, s.intro)
+		fmt.Fprintf(&page, "\n## %s\n\n%s\n\n", s.title, s.intro)
 		for i, r := range Table {
-			if r.Severity != s.severity {
-				continue
+			if r.Severity == s.severity && index(&Finding{Code: r.Code}) == i {
+				fmt.Fprintf(&page, "- [`%s`](%s): `%s`\n", r.Code, strings.TrimPrefix(r.Manual, "docs/"), wording(r))
 			}
-			code := ""
-			if index(&Finding{Code: r.Code}) == i {
-				code = codeCell(r)
-			}
-			fmt.Fprintf(&page, "%s| %s | %s | %s |\n", head, code, wordsCell(r, r.Text), wordsCell(r, r.Cure))
-			head = ""
 		}
 	}
 	if err := reference.Fresh("../../docs/findings.md", page.String()); err != nil {
@@ -53,20 +47,22 @@ func TestReferenceIsFresh(t *testing.T) {
 	}
 }
 
-func codeCell(r *Row) string {
-	cell := fmt.Sprintf("[`%s`](%s)", r.Code, strings.TrimPrefix(r.Manual, "docs/"))
-	if r.Symptom {
-		cell += ", a symptom"
-	}
-	if len(r.Hides) > 0 {
-		cell += ", hides `" + strings.Join(r.Hides, "`, `") + "`"
-	}
-	return cell
-}
+var (
+	onlyPlaceholder = regexp.MustCompile(`^\{[^}]*\}$`)
+	// firstClause matches five or more words, up to where the details or the consequences begin.
+	firstClause = regexp.MustCompile(`^((?:\S+ ){4,}?\S+)(?:: |; |, so |, because |, which )`)
+)
 
-func wordsCell(r *Row, words string) string {
-	if words == "" {
-		return ""
+// wording returns the beginning of the first text of r's code that is more than a placeholder, if there is one.
+func wording(r *Row) string {
+	for _, other := range Table {
+		if other.Code != r.Code || onlyPlaceholder.MatchString(other.Text) {
+			continue
+		}
+		if m := firstClause.FindStringSubmatch(other.Text); m != nil {
+			return m[1]
+		}
+		return other.Text
 	}
-	return "`" + strings.NewReplacer("{manual}", r.Manual, "|", `\|`).Replace(words) + "`"
+	return r.Text
 }
