@@ -82,7 +82,8 @@ func (a *Agent) Started() bool {
 		return true
 	}
 	v, node := health.Of(a.statusWithoutDetour()), a.Node()
-	survives := v.Has(health.NoQuorum) && node != nil && node.HasState() || a.recovery.Stopped()
+	mayLackQuorum := v.Has(health.NoQuorum) || v.Has(health.NoLeader) && finding.CannotConnect.In(a.hostFindings())
+	survives := mayLackQuorum && node != nil && node.HasState() || a.recovery.Stopped()
 	if v.Ready() || survives && a.cfg.Clock()-a.startedAt >= survivorAfter {
 		a.wasReady.Store(true)
 	}

@@ -127,6 +127,9 @@ type undialled struct {
 
 func (e undialled) Unwrap() error { return e.error }
 
+// As finds the system's error in that of the dial.
+func (e undialled) As(target any) bool { return errors.As(e.dial, target) }
+
 // Cause returns the system's own words for an error of Ask, without the address and without gRPC's additions.
 func Cause(err error) string {
 	if e, ok := errors.AsType[undialled](err); ok {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/shortage"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -51,6 +52,7 @@ type reply struct {
 	*linkpb.Answer
 	sent, arrived time.Time
 	refused       bool // the question failed before its timeout
+	unsent        bool // this host could not open a connection
 }
 
 func newAsker(send func(context.Context, string) (*linkpb.Answer, error)) *asker {
@@ -78,7 +80,7 @@ func (a *asker) await(ctx context.Context, address string, wait time.Duration) r
 		asking, cancel := context.WithTimeout(a.life, timeout)
 		defer cancel()
 		answer, err := a.send(asking, address)
-		r := reply{answer, sent, time.Now(), err != nil && !errors.Is(err, context.DeadlineExceeded)}
+		r := reply{answer, sent, time.Now(), err != nil && !errors.Is(err, context.DeadlineExceeded), shortage.Is(err)}
 		a.record(p, r, err)
 		prompt <- r
 	})

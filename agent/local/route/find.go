@@ -46,6 +46,8 @@ type poll struct {
 	// failed lists the addresses that did not answer. useless lists those that refused the question, or
 	// have no Raft server.
 	failed, useless []string
+	// unsent is how many agents were not asked, because this host could not open a connection.
+	unsent int
 	// noLink is true if the leader answered the poll, but connecting to it failed.
 	noLink bool
 	// partial is true if only the informant was polled, so answered says nothing about the quorum.
@@ -115,7 +117,7 @@ func (s *search) reportNoLeader(p *poll) {
 		s.silent++
 	}
 	reach := api.Reason_REASON_NO_LEADER
-	if s.silent >= roundsWithoutQuorum {
+	if s.silent >= roundsWithoutQuorum && p.answered+p.unsent <= voters/2 { // whoever was not asked may be up
 		reach = api.Reason_REASON_NO_QUORUM
 	}
 	s.cfg.Sessions.SetReach(reach)
@@ -167,6 +169,9 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 		x := <-answers
 		if x.Answer == nil && !link.IsDetour(x.at) {
 			p.failed = append(p.failed, x.at)
+			if x.unsent {
+				p.unsent++
+			}
 		}
 		term := x.GetTerm()
 		if x.refused || x.Answer != nil && !term.GetMember() {

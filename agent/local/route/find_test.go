@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -159,5 +162,40 @@ func TestFarWinnerIsFoundBeforeItsFirstCommit(t *testing.T) {
 				t.Errorf("%s: found %+v, want %+v", name, p.leader, c.want)
 			}
 		})
+	}
+}
+
+// failing is a network in which every question fails.
+type failing struct {
+	link.Network
+	err error
+}
+
+func (n failing) Ask(context.Context, string, *linkpb.Question) (*linkpb.Answer, error) {
+	return nil, n.err
+}
+
+// toldReach keeps the last reach that the sessions were told.
+type toldReach struct {
+	Sessions
+	reach api.Reason
+}
+
+func (s *toldReach) SetReach(r api.Reason) { s.reach = r }
+
+// A host without local ports has asked nobody, so it knows nothing about the quorum.
+func TestUnsentQuestionsProveNoLackOfQuorum(t *testing.T) {
+	pool := crowd{{ServerID: "a", Address: "a", ClusterID: "c"}, {ServerID: "b", Address: "b", ClusterID: "c"}}
+	for err, want := range map[error]api.Reason{
+		syscall.EADDRNOTAVAIL: api.Reason_REASON_NO_LEADER, syscall.ECONNREFUSED: api.Reason_REASON_NO_QUORUM,
+	} {
+		told := new(toldReach)
+		s := search{Router: New(Config{Gossip: pool, Raft: noRaft{}, Network: failing{err: err}, Sessions: told, Log: slog.New(slog.DiscardHandler)})}
+		for range roundsWithoutQuorum {
+			s.reportNoLeader(s.ask(t.Context()))
+		}
+		if told.reach != want {
+			t.Errorf("%v: got %v, want %v", err, told.reach, want)
+		}
 	}
 }
