@@ -40,7 +40,7 @@ const (
 const (
 	// Expired: the lock was not renewed in time, or its maximum time ended.
 	Expired = "EXPIRED"
-	// Exited: the process that held the lock has exited.
+	// Exited: the process that held the lock has exited. A Released event has it if the lock was held for another process.
 	Exited = "EXITED"
 	// Revoked: the lock was taken away by force.
 	Revoked = "REVOKED"

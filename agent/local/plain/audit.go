@@ -17,9 +17,9 @@ func (c *Client) caller(ctx context.Context) audit.Caller {
 }
 
 // record writes the audit event for an acquire or release.
-func (c *Client) record(ctx context.Context, event, lock, owner string, token uint64) {
+func (c *Client) record(ctx context.Context, event, reason, lock, owner string, token uint64) {
 	if c.cfg.Audit != nil {
-		c.cfg.Audit(audit.Event{What: event, Lock: lock, Owner: owner, Token: token, Caller: c.caller(ctx), TraceID: audit.TraceOf(ctx)})
+		c.cfg.Audit(audit.Event{What: event, Reason: reason, Lock: lock, Owner: owner, Token: token, Caller: c.caller(ctx), TraceID: audit.TraceOf(ctx)})
 	}
 }
 

@@ -50,6 +50,10 @@ func TestAudit(t *testing.T) {
 			s.applied(s.proposal(), &command.Result{Code: command.Code_CODE_NOT_OWNER}) // somebody else has it by now
 			s.pass(time.Minute)
 		}, []string{"released 5 by 2"}},
+		{"released for a process that has exited", func(s *cluster) {
+			go func() { _, _ = s.c.Release(context.Background(), release.GetPlainRelease(), Releaser{Exited: true}) }()
+			s.applied(s.proposal(), &command.Result{})
+		}, []string{"released 5 by 1 EXITED"}},
 		{"not renewed", func(s *cluster) { s.pass(9 * time.Second) }, []string{"lost 5 by 1 EXPIRED"}},
 		{"renewed once", func(s *cluster) {
 			s.pass(5 * time.Second)

@@ -216,14 +216,14 @@ func (c *Client) noteHold(ctx context.Context, w *wait, r Reply, now time.Durati
 	}
 	c.holds.put(id, x, now)
 	if isNew {
-		c.record(ctx, audit.Took, want.Lock, want.Owner, token)
+		c.record(ctx, audit.Took, "", want.Lock, want.Owner, token)
 	}
 	return isNew
 }
 
 // measureAnswer measures renewals and releases.
-func (c *Client) measureAnswer(ctx context.Context, cmd *command.Command, r Reply) {
-	switch k := cmd.Kind.(type) {
+func (c *Client) measureAnswer(ctx context.Context, x *call, r Reply) {
+	switch k := x.cmd.Kind.(type) {
 	case *command.Command_PlainRenew:
 		switch {
 		case r.Code != command.Code_CODE_OK || len(r.Standings) != 1:
@@ -235,7 +235,7 @@ func (c *Client) measureAnswer(ctx context.Context, cmd *command.Command, r Repl
 		}
 	case *command.Command_PlainRelease:
 		if r.Released() {
-			c.measureReleased(ctx, k.PlainRelease)
+			c.measureReleased(ctx, k.PlainRelease, x.by)
 		} else {
 			c.noteRefused(fsm.PlainID(k.PlainRelease.Owner, k.PlainRelease.Lock), k.PlainRelease.Token, r.Code)
 		}
@@ -257,11 +257,15 @@ func (c *Client) measureRenewed(ctx context.Context, renewed *command.PlainRenew
 	c.cfg.Metrics.Renewed(1)
 }
 
-func (c *Client) measureReleased(ctx context.Context, released *command.PlainRelease) {
+func (c *Client) measureReleased(ctx context.Context, released *command.PlainRelease, by Releaser) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.cfg.Metrics.Released(measure.Released)
-	c.record(ctx, audit.Released, released.Lock, released.Owner, released.Token)
+	reason := ""
+	if by.Exited {
+		reason = audit.Exited
+	}
+	c.record(ctx, audit.Released, reason, released.Lock, released.Owner, released.Token)
 	id := fsm.PlainID(released.Owner, released.Lock)
 	x, ok := c.holds.held[id]
 	if !ok || x.token != released.Token {
