@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"bufio"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -17,7 +16,6 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/audit"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/telemetry"
 	"github.com/raftlock/raftlock/tests/needs"
 	"github.com/raftlock/raftlock/uds/limit"
 )
@@ -83,15 +81,8 @@ quotas:
 }
 
 func TestLinesAreCountedAndAudited(t *testing.T) {
-	for _, name := range []string{"OTEL_TRACES_EXPORTER", "OTEL_METRICS_EXPORTER"} {
-		t.Setenv(name, "none")
-	}
-	ctx, o, quiet, path := within(t), alone(t), slog.New(slog.DiscardHandler), filepath.Join(t.TempDir(), "audit.log")
+	ctx, o, quiet, path := within(t), aloneWithMetrics(t), slog.New(slog.DiscardHandler), filepath.Join(t.TempDir(), "audit.log")
 	var err error
-	if o.Telemetry, err = telemetry.Setup(ctx, telemetry.Config{Log: quiet}); err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = o.Telemetry.Shutdown(context.Background()) }()
 	if o.Audit, err = audit.Open(path, quiet); err != nil {
 		t.Fatal(err)
 	}

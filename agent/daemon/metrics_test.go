@@ -99,8 +99,9 @@ func moved(t *testing.T, socket string, before numbers, by map[string]float64) {
 	t.Logf("moved as they should: %v", by)
 }
 
-// On an agent that is alone, each of the fixed names changes as docs/metrics.md says.
-func TestMetricsMove(t *testing.T) {
+// aloneWithMetrics is like alone, for an agent that serves its metrics.
+func aloneWithMetrics(t *testing.T) Options {
+	t.Helper()
 	for _, name := range []string{"OTEL_TRACES_EXPORTER", "OTEL_METRICS_EXPORTER"} {
 		t.Setenv(name, "none")
 	}
@@ -109,8 +110,14 @@ func TestMetricsMove(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = tel.Shutdown(context.Background()) }()
+	t.Cleanup(func() { _ = tel.Shutdown(context.Background()) })
 	o.Telemetry = tel
+	return o
+}
+
+// On an agent that is alone, each of the fixed names changes as docs/metrics.md says.
+func TestMetricsMove(t *testing.T) {
+	o := aloneWithMetrics(t)
 	ctx := within(t)
 	waitForLeader := whenReached(t, &o)
 	defer start(t, o)()

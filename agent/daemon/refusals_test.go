@@ -1,10 +1,8 @@
 package daemon
 
 import (
-	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"maps"
 	"net"
 	"strings"
@@ -16,21 +14,11 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/telemetry"
 )
 
 // Each unary method is counted, whichever there are, and so is a refusal in each protocol.
 func TestRefusalsAreCounted(t *testing.T) {
-	for _, name := range []string{"OTEL_TRACES_EXPORTER", "OTEL_METRICS_EXPORTER"} {
-		t.Setenv(name, "none")
-	}
-	o := alone(t)
-	tel, err := telemetry.Setup(t.Context(), telemetry.Config{Log: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = tel.Shutdown(context.Background()) }()
-	o.Telemetry = tel
+	o := aloneWithMetrics(t)
 	ctx, reached := within(t), whenReached(t, &o)
 	defer start(t, o)()
 	reached()
