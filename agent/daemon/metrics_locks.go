@@ -39,8 +39,8 @@ func (o Options) validateMetricsLocks(bad complain) {
 		bad(!metricsLabel.MatchString(label), "--metrics-locks", "%.80q: a label has 1 to 63 of the characters a-z, A-Z, 0-9, '_', '.' and '-', and begins with a letter or digit", item)
 		bad(given[label], "--metrics-locks", "%.80q: this label is given twice; each pattern needs its own", item)
 		given[label] = true
-		complaint := command.ValidName(pattern)
-		bad(complaint != "", "--metrics-locks", "%.80q: the pattern %s", item, strings.TrimPrefix(complaint, "lock: "))
+		complaint := command.ValidNameAs("pattern", pattern)
+		bad(complaint != "", "--metrics-locks", "%.80q: %s", item, complaint)
 	}
 }
 

@@ -317,6 +317,9 @@ func validReconcile(r *ReconcilePage, limit int) string {
 // ValidName returns what is wrong with the name of a lock, or "" if nothing is.
 func ValidName(lock string) string { return text("lock", lock) }
 
+// ValidNameAs is like ValidName, but its complaint begins with field.
+func ValidNameAs(field, lock string) string { return text(field, lock) }
+
 func text(field, s string) string {
 	if s == "" {
 		return field + ": must be given"

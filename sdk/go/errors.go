@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"strings"
+	"net"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
@@ -54,7 +54,7 @@ var (
 	ErrNotWaiting = errors.New("not waiting")
 	// ErrNoLeader: the agent found no leader in time.
 	ErrNoLeader = errors.New("no leader")
-	// ErrNoQuorum: the agent reaches too few voters. They are down, or this host is cut off.
+	// ErrNoQuorum: the agent reaches too few voters. The cluster may work without it.
 	ErrNoQuorum = errors.New("no quorum")
 	// ErrRateLimited: the caller sends too many requests. Nothing was done; slow down.
 	ErrRateLimited = errors.New("rate limited")
@@ -153,6 +153,8 @@ type Error struct {
 	withoutApplied string
 	// undone means that the SDK rolls the request back if it was applied, so the caller need not.
 	undone bool
+	// detailSaysAll means that Detail has the agent's own words for the reason.
+	detailSaysAll bool
 	// drained means that the agent gave a drain as the cause.
 	drained bool
 	// maximumTime means that the lock was lost because the time of WithHoldAtMost ended.
@@ -167,10 +169,8 @@ func (e *Error) Error() string {
 		detail = e.withoutApplied // the agent knows only of the last attempt
 	}
 	switch {
-	case strings.HasPrefix(detail, text):
-		text = detail // the detail already begins with the reason
-	case e.drained && detail != "":
-		text = detail // no queue is full
+	case detail != "" && (e.detailSaysAll || e.drained): // in a drain, no queue is full
+		text = detail
 	case detail != "":
 		text += ": " + detail
 	}
@@ -292,6 +292,7 @@ func FromStatus(err error) error {
 	if e.Reason = raftlockv1.Reason(r); !named {
 		e.cause = fmt.Errorf("reason %q", info.GetReason())
 	}
+	e.detailSaysAll = e.Reason == raftlockv1.Reason_REASON_NO_LEADER || e.Reason == raftlockv1.Reason_REASON_NO_QUORUM
 	return e
 }
 
@@ -313,6 +314,14 @@ func socketDenied(dial error) *Error {
 	return &Error{Reason: raftlockv1.Reason_REASON_DENIED, Applied: AppliedNo, cause: fmt.Errorf(
 		"%w; this process lacks the socket's group, or may not enter its directory, or a security module refuses it: "+
 			"see docs/operate.md#permission-denied-on-the-socket", dial)}
+}
+
+// withoutAddress leaves the socket out of a dial error's text, for a message that names it already.
+func withoutAddress(err error) error {
+	if dial, ok := errors.AsType[*net.OpError](err); ok {
+		return &errorThatAlsoMatches{error: dial.Err, also: err}
+	}
+	return err
 }
 
 // withSocketHint explains gRPC's error for a call to the admin socket. It returns other errors unchanged.

@@ -6,6 +6,10 @@ import (
 	"slices"
 	"testing"
 
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
@@ -42,7 +46,9 @@ func TestErrorTellsCauseAndEffect(t *testing.T) {
 	if want := "cancelled: set TTL: context deadline exceeded (applied: unknown)"; err.Error() != want {
 		t.Errorf("%q, want %q", err, want)
 	}
-	if err := refused(raftlockv1.Reason_REASON_NO_QUORUM, "no quorum; bring voters back"); err.Error() != "no quorum; bring voters back" {
+	told, _ := status.New(codes.Unavailable, "no quorum; bring voters back").WithDetails(
+		&errdetails.ErrorInfo{Domain: errorDomain, Reason: "NO_QUORUM", Metadata: map[string]string{"applied": "no"}})
+	if err := FromStatus(told.Err()); err.Error() != "no quorum; bring voters back" {
 		t.Errorf("%q names the reason twice", err)
 	}
 }

@@ -59,6 +59,7 @@ func (s *Session) acquireAnswered(r *request, a *raftlockv1.Answer, now time.Dur
 		return
 	}
 	err := &Error{Reason: a.GetReason(), Detail: a.GetDetail(), Applied: AppliedNo, drained: isDrain(a.GetCause())}
+	err.detailSaysAll = err.Reason == raftlockv1.Reason_REASON_HELD
 	if a.GetUnknown() || hasStatus && endsHolds(a.GetReason()) {
 		err.Applied = AppliedUnknown
 	}

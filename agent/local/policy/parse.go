@@ -234,8 +234,8 @@ func (r *reader) limit(n *yaml.Node) int {
 // locks parses a list of lock name patterns.
 func (r *reader) locks(n *yaml.Node) (patterns []string) {
 	for _, word := range r.words(n) {
-		if complaint := command.ValidName(word.Value); complaint != "" {
-			r.fail(word, "invalid lock name: %s, got %.60q", strings.TrimPrefix(complaint, "lock: "), word.Value)
+		if complaint := command.ValidNameAs("invalid lock name", word.Value); complaint != "" {
+			r.fail(word, "%s, got %.60q", complaint, word.Value)
 		}
 		r.warn(word, typoInLocks(word.Value))
 		patterns = append(patterns, word.Value)

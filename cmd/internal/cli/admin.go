@@ -320,7 +320,7 @@ func (a *admin) explain(err error) error {
 				next = console.NoAdminHint(a.socket)
 			}
 			told = cmp.Or(dial, err)
-			code, next = exitcode.NoAgent, next+socketHint(a.socket, told.Error())
+			code, next = exitcode.NoAgent, next+socketHint(a.socket, told)
 		}
 	}
 	return &exitError{code: code, err: withAdvice(told, next)}

@@ -98,7 +98,7 @@ func (g *global) explain(err error) error {
 	if console.IsDeadSocket(g.socket, err) {
 		next = errortext.DeadSocket
 	}
-	return &exitError{code: exitcode.NoAgent, err: fmt.Errorf("%w; %s%s", err, next, socketHint(g.socket, err.Error()))}
+	return &exitError{code: exitcode.NoAgent, err: fmt.Errorf("%w; %s%s", err, next, socketHint(g.socket, err))}
 }
 
 func (g *global) adminSocketError(code int) error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -31,9 +30,8 @@ func acquireOrWait(
 		l, err := c.Acquire(traceparent.Continue(ctx), req)
 		refused.Store(errors.Is(err, raftlock.ErrQueueFull))
 		if failed, ok := errors.AsType[*raftlock.Error](err); ok && repeated && !errors.Is(err, raftlock.ErrHeld) {
-			text, last := err.Error(), failed.Error()
 			failed.Applied = raftlock.AppliedUnknown // an earlier attempt may have got the lock
-			err = explained{strings.Replace(text, last, failed.Error(), 1), err}
+			err = explained{fmt.Sprintf("acquire %q: %v", req.Lock, failed), err}
 		}
 		switch {
 		case err == nil && (l.Valid() || time.Since(l.Expires)+l.TTL < req.HoldAtLeast):

@@ -43,7 +43,6 @@ func TestErrorsAreForPeople(t *testing.T) {
 		errors.New("status: lost"): "status: lost",
 		fmt.Errorf("get: %w; go", status.Error(codes.Unavailable, "no such list")): "get: no such list; go",
 		fmt.Errorf("call: %w; go", dial):                                           "call: dial unix /s: connect: no such file; go",
-		fmt.Errorf("no connection to /s: %w; go", dial):                            "no connection to /s: connect: no such file; go",
 		errors.New("one\ntwo"):                                                     "\n  one\n  two",
 	} {
 		if got := cleanError(err); got != want {

@@ -16,7 +16,7 @@ from raftlock._rpc import DEADLINE_EXCEEDED, UNAVAILABLE, RpcError
 def test_a_refused_try_names_the_lock_and_its_holder():
     with story() as c:
         c.agent.refuse["acquire"] = pb.Answer(reason=pb.REASON_HELD, detail='lock is held by "uid:0@b"')
-        with pytest.raises(raftlock.HeldError, match=r"""^lock is held: 'a', by "uid:0@b"$"""):
+        with pytest.raises(raftlock.HeldError, match=r"""^lock 'a': lock is held by "uid:0@b"$"""):
             c.try_lock("a")
 
 

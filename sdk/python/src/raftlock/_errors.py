@@ -347,10 +347,10 @@ def maybe_applied(err: BaseException) -> BaseException:
 def with_lock_name(name: str, err: BaseException) -> BaseException:
     """Copy an error, as copy_of does, and add the lock's name to the copy."""
     new = copy_of(err)
-    if isinstance(new, RaftLockError) and repr(name) not in new.detail:
-        # Drop a leading copy of the error's own text from the agent's detail, as in "lock is held by ...".
-        rest = new.detail.removeprefix(new.text).lstrip(": ")
-        new._set_detail(f"{name!r}, {rest}" if rest else repr(name))
+    if isinstance(new, HeldError) and new.detail:
+        new.text = f"lock {name!r}"  # the agent's detail says that it is held
+    elif isinstance(new, RaftLockError):
+        new._set_detail(f"{name!r}, {new.detail}" if new.detail else repr(name))
     return new
 
 
