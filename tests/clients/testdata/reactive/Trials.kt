@@ -198,12 +198,17 @@ suspend fun mutexRefusesOtherCoroutines() {
   expect("coroutines in one function", admitted { hold() }, 1)
   expect("coroutines that begin at once", admitted(CoroutineStart.UNDISPATCHED) { hold() }, 1)
   expect("coroutines in two functions", admitted { if (it == 0) hold() else holdToo() }, 1)
-  expect("coroutines that do not suspend", admitted { mutex.withLock { mutex.withLock { mutex.token() } } }, 5)
-  expect("nested calls of executeLocked", admitted { executeLocked { executeLocked { isFree("late") } } }, 5)
-  expect("coroutines that nest after a suspension", admitted { mutex.lock(); delay(20); mutex.withLock {}; mutex.unlock() }, 1)
-  suspend fun nest() { mutex.lock(); delay(20); mutex.withLock {}; mutex.unlock() }
-  expect("coroutines that nest in a function, after a suspension", admitted { nest() }, 1)
   expect("coroutines that were suspended before they lock", admitted { if (it > 0) yield(); hold() }, 1)
+  expect("coroutines at two places of one function", admitted { if (it == 0) mutex.lock() else mutex.lock(); delay(20); mutex.unlock() }, 1)
+  expect("coroutines that do not suspend", admitted { mutex.withLock { mutex.token() } }, 5)
+  val nested = { mutex.withLock { mutex.withLock { mutex.token() } } }
+  val late = client.mutex("late")
+  expect("locks inside executeLocked", admitted { executeLocked { executeLocked { late.withLock { late.withLock {} } } } }, 5)
+  expect("a coroutine inside executeLocked is refused", isRefused { executeLocked { runBlocking { late.withLock {} } } }, true)
+  expect("nested locks, which look like two coroutines, are refused", isRefused(nested), true)
+  expect("nested locks outside a coroutine are refused", CompletableFuture.supplyAsync { isRefused(nested) }.await(), false)
+  val beside = CompletableFuture.supplyAsync { mutex.withLock { CoroutineScope(Dispatchers.Unconfined).async { isRefused(mutex::lock) } } }
+  expect("a coroutine that can outlast the holder is refused", beside.await().await(), true)
   expect("the lock is free", isFree("mutex"), true)
 }
 

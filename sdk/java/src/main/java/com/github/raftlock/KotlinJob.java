@@ -29,7 +29,7 @@ final class KotlinJob {
    */
   boolean mayNeedThisThread() throws ReflectiveOperationException {
     Class<?> scope = load("kotlinx.coroutines.CoroutineScope");
-    if (!scope.isInstance(job) || CoroutineCall.current() == null) {
+    if (!scope.isInstance(job) || !Coroutines.isRunning()) {
       return false;
     }
     Object context = scope.getMethod("getCoroutineContext").invoke(job);

@@ -21,8 +21,9 @@ import java.util.concurrent.locks.Condition;
  * <p>In the second case the client logs a warning, and outer code that still uses the lost hold
  * gets LOST. The client remembers a lost hold until its thread unlocks it.
  *
- * <p>Coroutines and reactive tasks share threads, so they need docs/reactive.md. Locking it again
- * throws IllegalStateException if the stack shows that another Kotlin coroutine holds it.
+ * <p>Coroutines and reactive tasks share threads, so they need docs/reactive.md. Java cannot tell
+ * Kotlin's coroutines apart. So one that locks a mutex which its thread holds gets an
+ * IllegalStateException, unless it does so in its own work of {@link #runAndUnlock}.
  */
 public final class Mutex implements java.util.concurrent.locks.Lock {
   /** A timeout below this is raised for the first attempt, so that a free lock is granted. */
@@ -61,15 +62,11 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
     private boolean disowned; // the thread was told that it does not hold the lock
     private boolean logged;
     private Hold replaced; // a lost hold, which outer code may still use and unlock
-    private Entry entry; // the last lock by a coroutine that is not undone yet, or null
 
     private Hold(Lock lock) {
       this.lock = lock;
     }
   }
-
-  /** A lock by a coroutine, which raised the hold's count to this. */
-  private record Entry(CoroutineCall call, long count, Entry outer) {}
 
   Mutex(Client client, String name, Map<Thread, Map<String, Hold>> holds) {
     this.client = client;
@@ -123,9 +120,6 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
   @Override
   public void unlock() {
     Hold hold = hold();
-    if (hold.entry != null && hold.entry.count == hold.count) {
-      hold.entry = hold.entry.outer;
-    }
     if (--hold.count == 0) {
       Map<String, Hold> own = holds.get(Thread.currentThread());
       if (hold.replaced != null) {
@@ -209,8 +203,6 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
   private boolean enter(Lock lock) {
     try {
       Hold hold = new Hold(lock);
-      CoroutineCall call = CoroutineCall.current();
-      hold.entry = call == null ? null : new Entry(call, 1, null);
       Hold lost = holdOrNull();
       if (lost != null) {
         if (!lost.logged) {
@@ -237,14 +229,14 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
       return false;
     }
     hold.lock.token(); // throws if it is lost
-    CoroutineCall call = CoroutineCall.current();
-    if (hold.entry != null && (call == null || !call.continues(hold.entry.call))) {
+    // Work cannot suspend, so under it only a coroutine that runs inside it can be another one.
+    boolean working = hold.lock.hold.work != null;
+    if (working ? Coroutines.isRunningInsideWork() : Coroutines.isRunning()) {
       throw new IllegalStateException(
           this
-              + " belongs to a thread, and another coroutine of this thread seems to hold it."
-              + " In coroutines, use withLock of docs/reactive.md");
+              + " belongs to a thread, and this thread holds it already, perhaps for another"
+              + " coroutine. In coroutines, use withLock of docs/reactive.md");
     }
-    hold.entry = call == null ? null : new Entry(call, hold.count + 1, hold.entry);
     hold.count++;
     return true;
   }

@@ -2,12 +2,14 @@ package com.github.raftlock;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.LockSupport;
+import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -47,10 +49,29 @@ class FullHeapTest {
 
   @Test
   void realFullHeap() throws Exception {
+    runWithSmallHeap(FullHeapTest.class);
+  }
+
+  @Test
+  void endlessStreamFreesItsLock() throws Exception {
+    runWithSmallHeap(EndlessStream.class);
+  }
+
+  static final class EndlessStream {
+    public static void main(String[] args) throws Exception {
+      Mutex mutex = new Client(null, Duration.ofHours(1)).mutex("endless");
+      mutex.lock();
+      assertThrows(
+          OutOfMemoryError.class, () -> mutex.runAndUnlock(() -> IntStream.generate(() -> 1)));
+      new Client().lock("endless", MINUTE).close();
+    }
+  }
+
+  private static void runWithSmallHeap(Class<?> program) throws Exception {
     String java = System.getProperty("java.home") + "/bin/java";
     String path = System.getProperty("java.class.path");
     Process process =
-        new ProcessBuilder(java, "-Xmx16m", "-XX:+UseSerialGC", "-cp", path, getClass().getName())
+        new ProcessBuilder(java, "-Xmx16m", "-XX:+UseSerialGC", "-cp", path, program.getName())
             .redirectErrorStream(true)
             .start();
     try {
