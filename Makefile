@@ -39,7 +39,7 @@ ifneq ($(shell git status --porcelain Makefile >/dev/null 2>&1 && echo yes),yes)
 export GOFLAGS := $(GOFLAGS) -buildvcs=false
 endif
 
-# Every target runs the slow tests of the packages that it names (tests/needs). Only the first tier turns this off.
+# Every target runs the slow tests of the packages that it names (tests/helpers/needs). Only the first tier turns this off.
 export RAFTLOCK_SLOW := 1
 
 # Timeout for one package's tests. The simulation gets only the CPU time that the others leave. A step of

@@ -15,7 +15,7 @@ import (
 	"github.com/raftlock/raftlock/consensus/hraft/rafttest"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 const (

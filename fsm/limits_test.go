@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // apply1 applies one command and returns its answer.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/tests/lockmodel"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/lockmodel"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // TestModel verifies after every command that the state machine and the model did the

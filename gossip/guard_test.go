@@ -19,7 +19,7 @@ import (
 	"github.com/hashicorp/serf/serf"
 
 	"github.com/raftlock/raftlock/internal/undecided"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // testGuard is a Guard without cryptography. A connection begins with the ids of the

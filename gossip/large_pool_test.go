@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/serf/serf"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 
 	"github.com/hashicorp/serf/serf"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // A crowd runs the real joiner of many agents on virtual time. The test plays gossip, DNS and the targets.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/fsm"
-	"github.com/raftlock/raftlock/tests/lockmodel"
+	"github.com/raftlock/raftlock/tests/helpers/lockmodel"
 )
 
 // deadlineCheck checks the deadlines themselves (design section 5). Unlike leaseCheck, it needs no

@@ -12,7 +12,7 @@ import (
 
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/sim/linear"
-	"github.com/raftlock/raftlock/tests/lockmodel"
+	"github.com/raftlock/raftlock/tests/helpers/lockmodel"
 )
 
 // linearCheck checks that locks are linearizable. There must be one order of all changes

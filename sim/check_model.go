@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/lockmodel"
+	"github.com/raftlock/raftlock/tests/helpers/lockmodel"
 )
 
 // modelCheck checks that the invariants I1 to I8 (design section 4) are true on every

@@ -3,7 +3,7 @@ package sim
 import (
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/lockmodel"
+	"github.com/raftlock/raftlock/tests/helpers/lockmodel"
 )
 
 // The end of a converted hold names both of its tokens. A revocation of either explains its loss.

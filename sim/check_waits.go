@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/fsm"
-	"github.com/raftlock/raftlock/tests/lockmodel"
+	"github.com/raftlock/raftlock/tests/helpers/lockmodel"
 )
 
 // waitsCheck checks that each call for a lock ends exactly once: it is granted, refused,

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/tests/lockmodel"
+	"github.com/raftlock/raftlock/tests/helpers/lockmodel"
 )
 
 // watchCheck checks what watchers are told: each change once, in the order of the log, or that

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // TestDisasters runs RAFTLOCK_DISASTERS schedules in which restored disks lose entries. The first seed is RAFTLOCK_SEED.

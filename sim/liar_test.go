@@ -18,7 +18,7 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
-	"github.com/raftlock/raftlock/tests/liar"
+	"github.com/raftlock/raftlock/tests/helpers/liar"
 )
 
 // TestSchedulesWithALiar runs schedules beside a tenant that knows the ids and attachments of all sessions,

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // slowCell is a fault on slow disks, and the bounds on what it costs.

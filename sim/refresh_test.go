@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // readyWithin is how long a new agent may take to become ready with default settings: an election,

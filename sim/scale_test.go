@@ -8,7 +8,7 @@ import (
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // cost is the work of a whole cluster, without what Raft's members say to each other, and without heartbeats. Gossip's own

@@ -11,7 +11,7 @@ import (
 	"github.com/raftlock/raftlock/api/health"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // detourPause is the longest time for which a broken path to the leader may stop a host's grants.

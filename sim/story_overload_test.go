@@ -10,7 +10,7 @@ import (
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // A caller takes a lock and releases it, and reports whether it was granted before ctx ended.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // delayForwarders gives the forwarders a round trip, while the voters stay near each other.

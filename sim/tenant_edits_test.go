@@ -19,7 +19,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/service"
 	"github.com/raftlock/raftlock/agent/local/tenant"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // TestTenantsFileEdits applies random edits of the tenants file to a running cluster, while pods take

@@ -15,8 +15,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/browser"
-	"github.com/raftlock/raftlock/tests/markdown"
+	"github.com/raftlock/raftlock/tests/helpers/browser"
+	"github.com/raftlock/raftlock/tests/helpers/markdown"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func TestExpiredCertificateCountsOnlyWithPeers(t *testing.T) {

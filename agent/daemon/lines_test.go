@@ -16,7 +16,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/audit"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 	"github.com/raftlock/raftlock/uds/limit"
 )
 

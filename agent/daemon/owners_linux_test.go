@@ -15,7 +15,7 @@ import (
 	"github.com/raftlock/raftlock/agent"
 	"github.com/raftlock/raftlock/agent/local/audit"
 	"github.com/raftlock/raftlock/consensus/hraft"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // asUser calls f on a thread that belongs to user 4242, and has only these capabilities.

@@ -21,7 +21,7 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/telemetry"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func TestOnlyLastingFaultsAreReported(t *testing.T) {

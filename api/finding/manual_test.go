@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/tests/reference"
+	"github.com/raftlock/raftlock/tests/helpers/reference"
 )
 
 const pageHead = `# Findings

@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/bench/load"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // programVariable makes the test's binary the program.

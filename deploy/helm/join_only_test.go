@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/markdown"
+	"github.com/raftlock/raftlock/tests/helpers/markdown"
 )
 
 const joinOnlyVariable = `{"name":"RAFTLOCK_JOIN_ONLY","value":"true"}`

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"text/template"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 type panel struct {

@@ -38,7 +38,7 @@ tool() { "$go" tool -modfile=tools/release/go.mod "$@"; }
 
 # program SYSTEM ARCHITECTURE PACKAGE FILE
 program() {
-	local stamp=github.com/raftlock/raftlock/internal/version
+	local stamp=github.com/raftlock/raftlock/cmd/internal/version
 	GOOS=$1 GOARCH=$2 "$go" build -trimpath -ldflags="-s -w -X $stamp.release=$version -X $stamp.commit=$commit" -o "$4" "$3"
 }
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // The units of cron.md and leader.md with other numbers than the manual's. The test waits for minutes,

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // An administrator moves the data, sets the socket, and changes the socket's unit.

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // patience bounds what should take a moment, on a host that is busy.

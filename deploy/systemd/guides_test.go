@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/markdown"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/markdown"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // blockWith returns the first block of a page that contains a text. The tests run as root, so it

@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // systemd stops a unit with a SIGTERM to each of its processes. The job of raftlock run must get

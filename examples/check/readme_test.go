@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/markdown"
+	"github.com/raftlock/raftlock/tests/helpers/markdown"
 )
 
 // Runs the README's blocks in their order. A console block has one command, and all of its output.

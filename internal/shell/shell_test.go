@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 var literals = []string{"jobs/a-1_b.c", "uid:1000@n1", "day=1,2+3", "a%2Fb", "größe", "e\u0301", "漢字・かな", "हिन्दी", "٤٢", "نامه\u200cها", "❤️"}

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func dialError(ip net.IP) error {

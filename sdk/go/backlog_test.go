@@ -12,7 +12,7 @@ import (
 	"time"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func TestLocksBeyondTheLimitWaitInTheirOrder(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // quickAgent is a stream to an agent that grants every lock at once. Nothing else ever holds

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // modelHold is one grant, as the model sees it.

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // fakes is an agent that a client can open several sessions with: a fake knows only one.

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // reporter answers watches, and requests about holders. It answers each watch with the next of

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/mutant"
+	"github.com/raftlock/raftlock/tests/helpers/mutant"
 )
 
 // holes has the mutants that open a hole which a release had.

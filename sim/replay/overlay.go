@@ -9,11 +9,11 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/raftlock/raftlock/tests/mutant"
+	"github.com/raftlock/raftlock/tests/helpers/mutant"
 )
 
 // writeOverlay writes changed copies of some files of the Go source tree into dir, and of
-// the files that the mutants change (tests/mutant). It also writes the file that "go
+// the files that the mutants change (tests/helpers/mutant). It also writes the file that "go
 // build -overlay" needs, and returns the path of that file.
 func writeOverlay(ctx context.Context, goroot, dir string) (string, error) {
 	src := filepath.Join(goroot, "src")

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // withFiles returns a directory with the programs, whose agent may open only so many files.

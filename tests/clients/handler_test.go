@@ -8,7 +8,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // With these edits, a handler prints "pausing" at the point that PAUSE names, and waits for a file of that name.

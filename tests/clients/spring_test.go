@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/sdk/go/raftlocktest"
-	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // TestSpring runs the recipes of docs/spring.md without Boot in two JVMs, through an outage, a revocation and a shutdown.

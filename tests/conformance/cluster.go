@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // startWithin bounds the start of a driver, and a request to the cluster.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 var contendFor = flag.Duration("contend", 0, "how long TestContention kills agents, after one kill of each kind")

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // A driver is a running program that calls the client under test. README.md has its protocol.

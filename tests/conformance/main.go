@@ -21,7 +21,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 func main() {

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/tests/devagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // compared has the clients of the benchmarks. They take turns, and Go is the baseline.

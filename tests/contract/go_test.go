@@ -13,7 +13,7 @@ import (
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/election"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 	"github.com/raftlock/raftlock/tests/released"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/released"
 )
 

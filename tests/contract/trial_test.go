@@ -20,7 +20,7 @@ import (
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/raftlocktest"
-	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 const (

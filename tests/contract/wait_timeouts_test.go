@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // timeOut lets the calls time out behind a holder, then with an agent that dies meanwhile, and then without one.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/markdown"
+	"github.com/raftlock/raftlock/tests/helpers/markdown"
 )
 
 const (

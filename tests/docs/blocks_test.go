@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/markdown"
+	"github.com/raftlock/raftlock/tests/helpers/markdown"
 )
 
 const root = "../.."

@@ -3,7 +3,7 @@ package docs
 import (
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func TestCleanupGuide(t *testing.T) {

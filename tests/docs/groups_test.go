@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/devagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // gunicornSettings makes the first worker take a lock and print who it is. Then it stops the server.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // Some pages show a settings file for three hosts, and the command that founds their cluster. This test uses

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // rivals are jobs that compete for one lock. Their scripts find their name in $JOB and a common

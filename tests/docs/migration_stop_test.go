@@ -9,7 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // stoppableMigration runs for as long as $SHARED/$JOB.slow exists, even after SIGTERM, and then succeeds.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // migrateTool works like Django's and Alembic's: it takes no lock, and applies and records a migration in one

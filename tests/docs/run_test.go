@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/internal/child"
-	"github.com/raftlock/raftlock/tests/devagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // bound is longer than any block should take.

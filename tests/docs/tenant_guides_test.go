@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/devagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/devagent"
-	"github.com/raftlock/raftlock/tests/markdown"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/markdown"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 const (

@@ -3,7 +3,7 @@ package fence
 import (
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func TestRedis(t *testing.T) {

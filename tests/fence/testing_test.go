@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/sdk/go/raftlocktest"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // An application's tests of fenced code run twice against one store, with the setup of docs/testing.md.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // clusterState is the directory of the throw-away cluster. It is empty in any other cluster.

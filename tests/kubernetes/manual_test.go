@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/raftlock/raftlock/tests/markdown"
+	"github.com/raftlock/raftlock/tests/helpers/markdown"
 )
 
 var heading = regexp.MustCompile(`(?m)^##+ (\d\. )?`)

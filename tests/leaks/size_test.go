@@ -10,8 +10,8 @@ import (
 
 	benchload "github.com/raftlock/raftlock/bench/load"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/tests/devagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 var full = flag.Bool("full", false, "let TestCostGrowsWithTheJob come close to each client's limits")

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/tests/devagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // patience bounds one step. It is long, because the host may be busy.

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftlock/raftlock/tests/devagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func TestMain(m *testing.M) {

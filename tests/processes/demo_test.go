@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // raftlock demo starts a working cluster, and writes a file that says where its agents

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // fixed are the names of metrics that design section 10 prescribes.

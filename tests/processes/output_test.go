@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // unread replaces the agent's log by a full pipe that nobody reads. The log driver of a

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/devagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func pythonProgram(t testing.TB) string {

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // Every voter's host is replaced three times over, with default settings, by somebody who only waits

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/internal/spans"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func TestCommandsContinueThePipelinesTrace(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/internal/spans"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // commitShape is the shape of the spans of one proposal. The first is made by the agent

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/raftlock/raftlock/tests/openapi"
+	"github.com/raftlock/raftlock/tests/helpers/openapi"
 )
 
 // answerNames maps schemas of docs/openapi.yaml to their names in the listings.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/devagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // The archive has all that cc8e7cf0 wrote for a server and a sidecar of the tenant shop: the keys, the

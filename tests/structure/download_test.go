@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // downloadBytesMax limits the module's zip file, which every user of the Go SDK downloads.

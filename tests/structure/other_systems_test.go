@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // People on macOS and Windows use the Go SDK and the CLI. To compile these for

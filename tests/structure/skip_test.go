@@ -17,7 +17,7 @@ func TestNoTestIsSkipped(t *testing.T) {
 			s, ok := n.(*ast.SelectorExpr)
 			if ok && (strings.HasPrefix(s.Sel.Name, "Skip") && s.Sel.Name != "SkipDir" && s.Sel.Name != "SkipAll") {
 				if x, ok := s.X.(*ast.Ident); ok && (x.Name == "t" || x.Name == "b" || x.Name == "f") {
-					t.Errorf("%s: %s.%s: say what the test needs with package tests/needs", fset.Position(s.Pos()), x.Name, s.Sel.Name)
+					t.Errorf("%s: %s.%s: say what the test needs with package tests/helpers/needs", fset.Position(s.Pos()), x.Name, s.Sel.Name)
 				}
 			}
 			return true

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func TestTheServersAuditLogSaysWhoForced(t *testing.T) {

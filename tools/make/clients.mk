@@ -69,7 +69,7 @@ PYTHON_OPENAPI := $(BIN)/python-openapi
 .PHONY: openapi-test
 openapi-test: programs $(PYTHON_OPENAPI)/$(MADE) ## clients: compare a real agent's answers with docs/openapi.yaml, with schemathesis
 	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' RAFTLOCK_SCHEMATHESIS='$(CURDIR)/$(PYTHON_OPENAPI)/bin/schemathesis' \
-		$(GO) test -count=1 -v -tags schemathesis ./tests/openapi
+		$(GO) test -count=1 -v -tags schemathesis ./tests/helpers/openapi
 
 GRPCURL_BIN := $(CURDIR)/$(BIN)/grpcurl
 

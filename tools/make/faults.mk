@@ -5,7 +5,7 @@ MUTANT     ?= .
 
 .PHONY: mutants
 mutants: ## check: remove each safety rule and check that a test notices (MUTANT=regexp)
-	$(simulate) ./tests/mutant/cmd/mutants -jobs $(AT_ONCE) -run '$(MUTANT)'
+	$(simulate) ./tests/helpers/mutant/cmd/mutants -jobs $(AT_ONCE) -run '$(MUTANT)'
 
 # sim/README.md. Seeds are random unless SEED says where to begin.
 SEEDS ?= 100
@@ -22,14 +22,14 @@ endef
 
 .PHONY: hunt
 hunt: ## faults: remove each safety rule and check that random schedules notice (MUTANT=regexp SEEDS=100)
-	$(simulate) ./tests/mutant/cmd/mutants -run '$(MUTANT)' -seeds $(SEEDS)
+	$(simulate) ./tests/helpers/mutant/cmd/mutants -run '$(MUTANT)' -seeds $(SEEDS)
 
 # Rules that nearly every seed notices: in twenty, all of them do.
 SOON := fsm-(exclusive|end-waits|free-promote|end-promote|order|mark-wait|reentry|token-reuse|snapshot-token|plain-satisfied)|agent-(ending|expire)|jump-varies|term-ahead
 
 .PHONY: hunt-soon
 hunt-soon: ## faults: make hunt for a dozen rules that are caught quickly
-	$(simulate) ./tests/mutant/cmd/mutants -run '^($(SOON))$$' -seeds 20
+	$(simulate) ./tests/helpers/mutant/cmd/mutants -run '^($(SOON))$$' -seeds 20
 
 .PHONY: sim
 sim: ## faults: run random schedules of faults on a simulated cluster (SEEDS=100 SEED=first)

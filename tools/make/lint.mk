@@ -54,7 +54,7 @@ $(ADAPTERS:%=verify-versions/%): verify-versions/%:
 
 .PHONY: verify-structure
 verify-structure:
-	$(GO) test ./tests/structure/... ./tests/mutant
+	$(GO) test ./tests/structure/... ./tests/helpers/mutant
 
 .PHONY: vulncheck
 vulncheck: ## check: look up the code that the programs and the Go SDK call in Go's vulnerability database

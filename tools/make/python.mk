@@ -43,7 +43,7 @@ python-recipes.needs  := $(REQUIREMENTS)/recipes.txt $(REQUIREMENTS)/dev.txt
 python-docs.needs     := $(REQUIREMENTS)/docs.txt $(REQUIREMENTS)/dev.txt
 python-release.needs  := $(REQUIREMENTS)/dev.txt
 python-fence.needs    := tests/fence/testdata/requirements.txt $(REQUIREMENTS)/dev.txt
-python-openapi.needs  := tests/openapi/testdata/requirements.txt
+python-openapi.needs  := tests/helpers/openapi/testdata/requirements.txt
 python-site.needs     := site/requirements.txt
 
 PIP_PACKAGES = -r $<

@@ -4,7 +4,7 @@ BASE ?= main
 
 .PHONY: repeat
 repeat: programs ## check: repeat the Go tests that are new or changed since BASE (main): 300 times on virtual time, else 20
-	RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) run ./tests/repeat -base '$(BASE)'
+	RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) run ./tests/helpers/repeat -base '$(BASE)'
 
 # The race detector runs only on packages with goroutines: these, and the simulator. The core (fsm, lease) has none.
 RACE_DIRS     ?= agent cmd consensus gossip internal link sdk/go telemetry trust uds

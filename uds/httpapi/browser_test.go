@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/tests/browser"
+	"github.com/raftlock/raftlock/tests/helpers/browser"
 )
 
 // evil would run a script if a page took it for HTML.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/tests/openapi"
+	"github.com/raftlock/raftlock/tests/helpers/openapi"
 )
 
 func readOpenAPI(t *testing.T) *openapi.Document {

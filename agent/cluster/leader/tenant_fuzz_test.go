@@ -12,7 +12,7 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
-	"github.com/raftlock/raftlock/tests/liar"
+	"github.com/raftlock/raftlock/tests/helpers/liar"
 )
 
 // FuzzTenantLink sends a tenant's frames through the leader into the state machine. The locks and

@@ -12,7 +12,7 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // crowded is a Host with one session that holds many locks. Its clock stands still, and

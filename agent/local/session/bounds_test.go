@@ -12,7 +12,7 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // beliefs returns n entries for an application's list, with rising sequences that begin

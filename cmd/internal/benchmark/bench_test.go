@@ -14,7 +14,7 @@ import (
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/tests/fakeagent"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

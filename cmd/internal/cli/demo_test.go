@@ -19,7 +19,7 @@ import (
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/cmd/internal/demo"
 	"github.com/raftlock/raftlock/cmd/internal/demo/show"
-	"github.com/raftlock/raftlock/tests/fakeagent"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 )
 
 const fakeSidecarName = "raftlock-sidecar"

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // The answers of an agent that is being drained: first somebody holds a lock, then the agent

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // comparison is a script for bash, in which the command "lock" is flock(1) or raftlock run.

@@ -16,7 +16,7 @@ import (
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/cmd/internal/runner"
-	"github.com/raftlock/raftlock/tests/fakeagent"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 )
 
 // script starts a shell in which this program is raftlock.

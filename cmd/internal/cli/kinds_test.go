@@ -17,7 +17,7 @@ import (
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func TestRunInEveryWay(t *testing.T) {

@@ -21,9 +21,9 @@ import (
 	"runtime"
 	"syscall"
 
+	"github.com/raftlock/raftlock/cmd/internal/completion"
 	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
-	"github.com/raftlock/raftlock/internal/completion"
 )
 
 // Main runs the command that os.Args names, and returns its exit status.

@@ -23,7 +23,7 @@ import (
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	"github.com/raftlock/raftlock/internal/plainowner"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // Each case is a story: its lines are typed one after the other, with the same agent.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/tests/fakeagent"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 )
 
 // The caller is in a time namespace, or behind a forwarded socket.

@@ -3,7 +3,7 @@ package cli
 import (
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/reference"
+	"github.com/raftlock/raftlock/tests/helpers/reference"
 )
 
 func TestReferenceIsFresh(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/fakeagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // underHidepid runs raftlock as the user nobody, with a /proc that hides what this user cannot

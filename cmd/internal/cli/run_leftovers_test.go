@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/fakeagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func TestLeftoversOfASuccessAreAwaited(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // runInShell runs a script that ends in "exec raftlock run".

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftlock/raftlock/tests/fakeagent"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 )
 
 // tool is the process that does a job's work. It reports each signal, and the first one begins its clean-up.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/fakeagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 	"github.com/raftlock/raftlock/tests/released"
 )
 

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/fakeagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func TestRunExitStatus(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // threadsOfRun counts the threads of the runner, the warden and the witness.

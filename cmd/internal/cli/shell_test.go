@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // inPath returns a PATH in which this program is found as raftlock.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/fakeagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // grantWhileSuspended starts a command that waits for the lock "a", suspends it, and gives it the lock.

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftlock/raftlock/tests/fakeagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // wardenOf returns the warden of a running job, when it has left the caller's session.

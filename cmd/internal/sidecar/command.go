@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/raftlock/raftlock/agent/daemon"
-	"github.com/raftlock/raftlock/internal/output"
+	"github.com/raftlock/raftlock/cmd/internal/output"
+	"github.com/raftlock/raftlock/cmd/internal/version"
 	"github.com/raftlock/raftlock/internal/shell"
 	"github.com/raftlock/raftlock/internal/storage"
-	"github.com/raftlock/raftlock/internal/version"
 	"github.com/raftlock/raftlock/telemetry"
 )
 

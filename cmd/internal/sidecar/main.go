@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftlock/raftlock/internal/completion"
-	"github.com/raftlock/raftlock/internal/output"
+	"github.com/raftlock/raftlock/cmd/internal/completion"
+	"github.com/raftlock/raftlock/cmd/internal/output"
 )
 
 // Main runs the agent as os.Args says, and returns its exit status.

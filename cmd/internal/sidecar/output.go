@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlock/raftlock/agent/local/audit"
-	"github.com/raftlock/raftlock/internal/output"
+	"github.com/raftlock/raftlock/cmd/internal/output"
 )
 
 // outputs are the standard output and standard error of an agent that runs in its own

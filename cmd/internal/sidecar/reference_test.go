@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftlock/raftlock/tests/reference"
+	"github.com/raftlock/raftlock/tests/helpers/reference"
 )
 
 func TestReferenceIsFresh(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/raftlock/raftlock/agent/daemon"
-	"github.com/raftlock/raftlock/internal/version"
+	"github.com/raftlock/raftlock/cmd/internal/version"
 )
 
 // withTest lists the flags that --test accepts. None of them leads to another agent.

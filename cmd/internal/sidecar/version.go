@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftlock/raftlock/internal/version"
+	"github.com/raftlock/raftlock/cmd/internal/version"
 )
 
 func newVersion() *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 
 	"github.com/raftlock/raftlock/internal/spans"
-	"github.com/raftlock/raftlock/tests/browser"
+	"github.com/raftlock/raftlock/tests/helpers/browser"
 )
 
 func TestPageInBrowser(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/kubelock"
 	"github.com/raftlock/raftlock/sdk/go/raftlocktest"
-	"github.com/raftlock/raftlock/tests/devagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // bound is longer than anything here takes, and shorter than slow.

@@ -9,7 +9,7 @@ import (
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/kubelock"
-	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // This test cannot use package reused, which the version of the SDK in go.mod does not have.

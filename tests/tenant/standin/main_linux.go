@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 func main() {

@@ -22,7 +22,7 @@ import (
 	"github.com/raftlock/raftlock/cmd/internal/cli"
 	"github.com/raftlock/raftlock/internal/briefstatus"
 	"github.com/raftlock/raftlock/sim"
-	"github.com/raftlock/raftlock/tests/fakeagent"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 	"github.com/raftlock/raftlock/uds/httpapi"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/browser"
+	"github.com/raftlock/raftlock/tests/helpers/browser"
 )
 
 // A visitor presses every button. The cluster is a model; TestDemoPage presses them in a real one.

@@ -3,7 +3,7 @@ package sqlguard
 import (
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func TestMain(m *testing.M) {

@@ -12,7 +12,7 @@ import (
 )
 
 // root is the directory with this module's go.mod.
-const root = "../.."
+const root = "../../.."
 
 // names is the form of a rule's name: words and hyphens. Such a name can be written into an
 // environment variable and a regular expression without changes.

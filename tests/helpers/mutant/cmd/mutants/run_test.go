@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/mutant"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/mutant"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // rules are the rules of the module that the runner changes here, each with the test that

@@ -8,7 +8,7 @@
 // revocation. It ends a session when the last of its processes exits. It does not resume
 // sessions, never forgets anything, and trusts its clients.
 //
-// Tests that need only a working agent use a real one (tests/devagent). This one is for what a real
+// Tests that need only a working agent use a real one (tests/helpers/devagent). This one is for what a real
 // agent cannot be made to do: give scripted answers, leave single requests unanswered, and list
 // the requests that it got.
 //

@@ -3,7 +3,7 @@ package mixed
 import (
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func TestQuick(t *testing.T) { t.Logf("short=%v", needs.Short()) }

@@ -8,15 +8,15 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/raftlock/raftlock/tests/devagent"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // Schemathesis makes valid and invalid requests from the file, sends them to a real agent, and
 // compares the answers with the file. "make openapi-test" runs this, and names the program.
 func TestAgentFollowsTheFile(t *testing.T) {
 	needs.Slow(t)
-	root, err := filepath.Abs("../..")
+	root, err := filepath.Abs("../../..")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestAgentFollowsTheFile(t *testing.T) {
 	for range 3 { // two holders and a waiter, so that lists have more of their fields
 		devagent.Run(t, a.Command("raftlock", "run", "--permits", "2", "jobs/busy", "--", "sleep", "3600"))
 	}
-	testdata := filepath.Join(root, "tests/openapi/testdata")
+	testdata := filepath.Join(root, "tests/helpers/openapi/testdata")
 	cmd := exec.Command(os.Getenv("RAFTLOCK_SCHEMATHESIS"), "--config-file", filepath.Join(testdata, "schemathesis.toml"),
 		"run", filepath.Join(root, "docs/openapi.yaml"), "--url", "http://"+a.HTTP)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), os.Stdout, os.Stderr

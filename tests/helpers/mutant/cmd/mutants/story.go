@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/mutant"
+	"github.com/raftlock/raftlock/tests/helpers/mutant"
 )
 
 // A verdict is how one run of a story ended.

@@ -22,13 +22,13 @@ func newClone(t *testing.T) *clone {
 	c := &clone{t: t, dir: dir, path: filepath.Join(dir, "path")}
 	for _, name := range []string{"Makefile", "go.mod", "tools/host.sh", "tools/compile.sh", "tools/steps.sh", "tools/test.sh", "sdk/python/pyproject.toml",
 		"sdk/python/requirements/dev.txt", "sdk/python/requirements/oldest.txt"} {
-		text, err := os.ReadFile(filepath.Join("../..", name))
+		text, err := os.ReadFile(filepath.Join("../../..", name))
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.write(name, string(text))
 	}
-	if err := os.CopyFS(filepath.Join(dir, "tools/make"), os.DirFS("../../tools/make")); err != nil {
+	if err := os.CopyFS(filepath.Join(dir, "tools/make"), os.DirFS("../../../tools/make")); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.MkdirAll(filepath.Join(dir, "sdk/python/src"), 0o755); err != nil {

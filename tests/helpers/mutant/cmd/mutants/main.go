@@ -1,4 +1,4 @@
-// Command mutants takes each safety rule out (tests/mutant), one at a time, and runs the
+// Command mutants takes each safety rule out (tests/helpers/mutant), one at a time, and runs the
 // test that guards the rule. If the test still passes, it guards nothing.
 //
 // Each package is compiled once, with all mutants. First its tests run with all
@@ -53,7 +53,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/mutant"
+	"github.com/raftlock/raftlock/tests/helpers/mutant"
 )
 
 func main() {

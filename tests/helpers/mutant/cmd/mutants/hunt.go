@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/mutant"
+	"github.com/raftlock/raftlock/tests/helpers/mutant"
 )
 
 // schedules are the tests that run random schedules of the simulator, with the seed in

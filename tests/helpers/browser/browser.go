@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/internal/child"
-	"github.com/raftlock/raftlock/tests/needs"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // waitTimeout is how long a page may take to show what a test waits for.

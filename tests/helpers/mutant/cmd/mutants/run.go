@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlock/raftlock/tests/mutant"
+	"github.com/raftlock/raftlock/tests/helpers/mutant"
 )
 
 // triesMax is how often a test must pass before its mutant counts as a survivor, if the mutant asks for
