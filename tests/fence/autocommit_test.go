@@ -81,6 +81,14 @@ func checkAutocommit(t *testing.T, direct, pooled store) {
 	try(pooled, "extended", callsAlone[0], false)
 	try(pooled, "extended", harmlessCalls[0], true)
 
+	// A connection remembers the statements that it has accepted for their text, and no others.
+	const fence = "SELECT raftlock_fence('remembered', (SELECT count(*) FROM written))"
+	c.run(fence + ", write();")
+	c.run(fence + ", write();")
+	for range 2 {
+		c.expect("25P01", "SELECT raftlock_fence('remembered', 1000000) AS f;")
+	}
+
 	// In pgbench, an escaped semicolon joins statements into one request.
 	for _, request := range []string{`BEGIN\; FENCE\; COMMIT;`, "BEGIN;\n" + `FENCE\; /* done */ END;`, `FENCE\; SELECT write();`,
 		`FENCE\; CREATE SCHEMA migrated;`} {

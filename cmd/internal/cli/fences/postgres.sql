@@ -155,23 +155,38 @@ BEGIN
   LANGUAGE plpgsql SET search_path FROM CURRENT AS $alone$
   DECLARE
     code text;
+    digest text;
+    accepted text;
   BEGIN
     IF current_setting('raftlock.new_token', true) IS DISTINCT FROM concat(statement_timestamp(), ' ', NEW.token, ' ', NEW.resource) THEN
       RETURN NULL; -- another statement has followed, such as COMMIT
+    END IF;
+    -- To examine a statement costs half as much as the fence, so a connection remembers the last few that it has accepted.
+    digest := concat('<', hashtextextended(current_setting('raftlock.new_token_query'), 0), '>');
+    accepted := coalesce(current_setting('raftlock.accepted_queries', true), '');
+    IF strpos(accepted, digest) > 0 THEN
+      RETURN NULL;
     END IF;
     -- Remove comments, strings and quoted names. In the patterns, a tilde stands for a backslash.
     code := regexp_replace(replace(lower(current_setting('raftlock.new_token_query')), '"raftlock_fence"', ' raftlock_fence'),
       replace('--[^~n~r]*|/[*]([^*]|[*]+[^*/])*[*]+/|~me''([^''~~]|~~.|'''')*''|''[^'']*''|"[^"]*"|[$]~w*[$][^$]*[$]~w*[$]', '~', chr(92)), ' ', 'g');
     -- Accept what writes, what ends its own transaction, and a function that calls the fence: it may have had nothing to write.
     -- A word such as "update" can also be an alias. Messages and many changes of the schema leave no lock on a table.
-    IF code ~ replace('~m((insert|merge)~s+into|delete~s+from|update~s.*~sset|pg_notify|pg_logical_emit_message)~M'
-          '|;~s*(commit|end|prepare~s+transaction|set~s+constraints|notify|create|alter|drop|grant|revoke|comment|do)~M', '~', chr(92))
+    -- Several short patterns, each after a plain search, are much faster than a long one.
+    IF strpos(code, 'update') > 0 AND code ~ replace('~mupdate~s.*~sset~M', '~', chr(92))
+        OR strpos(code, 'into') > 0 AND code ~ replace('~m(insert|merge)~s+into~M', '~', chr(92))
+        OR strpos(code, 'delete') > 0 AND code ~ replace('~mdelete~s+from~M', '~', chr(92))
+        OR strpos(code, 'pg_') > 0 AND code ~ replace('~m(pg_notify|pg_logical_emit_message)~M', '~', chr(92))
+        OR strpos(code, ';') > 0 AND code ~ replace(
+          ';~s*(commit|end|prepare~s+transaction|set~s+constraints|notify|create|alter|drop|grant|revoke|comment|do)~M', '~', chr(92))
         OR code !~ replace('~mraftlock_fence~M|^~s*execute~M', '~', chr(92)) THEN
+      accepted := set_config('raftlock.accepted_queries', left(digest || accepted, 512), false);
       RETURN NULL;
     END IF;
     -- Accept a call of any function that may write. PostgreSQL's own objects have OIDs below 16384.
     IF EXISTS (SELECT FROM pg_proc WHERE provolatile = 'v' AND oid >= 16384 AND proname <> 'raftlock_fence' AND proname = ANY (ARRAY(
         SELECT rtrim(calls[1], ' (')::name FROM regexp_matches(code, '[a-z0-9_]+ *[(]', 'g') AS calls))) THEN
+      accepted := set_config('raftlock.accepted_queries', left(digest || accepted, 512), false);
       RETURN NULL;
     END IF;
     -- The locks show whether the transaction has used another table, as in a pipeline. They are slow to read, so they come last.
