@@ -1,0 +1,169 @@
+package yamldoc
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+
+	"go.yaml.in/yaml/v3"
+)
+
+const (
+	// errorsMax is how many of a file's mistakes are shown.
+	errorsMax = 10
+	// keyBytesMax is longer than any of our keys, and shorter than a cluster key or login token.
+	keyBytesMax = 31
+)
+
+// A Walker reads the nodes of one file, and collects its mistakes. It follows aliases. Its own errors
+// show keys, but no value, because a value may be a secret.
+type Walker struct {
+	// Normalize, if set, gives the one spelling of a key. Each and Fields see only that.
+	Normalize func(key string) string
+
+	path     string
+	lines    []string
+	key      string // whose value is being read
+	errs     []error
+	mistakes int
+}
+
+// Fail records a mistake, with the file, the line of n, and the key whose value is being read.
+func (w *Walker) Fail(n *yaml.Node, format string, args ...any) {
+	if w.mistakes++; w.mistakes > errorsMax {
+		return
+	}
+	line := min(max(n.Line, 1), len(w.lines))
+	where := fmt.Sprintf("%s:%d", w.path, line)
+	if w.key != "" {
+		where += ": " + shown(w.key)
+	}
+	err := fmt.Errorf("%s: %w", where, fmt.Errorf(format, args...))
+	if i := strings.IndexFunc(w.lines[line-1], isInvisible); i >= 0 {
+		err = fmt.Errorf("%w. The line has a tab or another invisible character, %+.1q: use plain spaces", err, w.lines[line-1][i:])
+	}
+	w.errs = append(w.errs, err)
+}
+
+func isInvisible(r rune) bool { return !unicode.IsPrint(r) }
+
+// shown returns a key for an error. It cuts off what may be a secret, as in token=SECRET.
+func shown(key string) string {
+	if i := strings.IndexAny(key, ":= "); i >= 0 {
+		key = key[:i+1] + "..."
+	}
+	if len(key) > keyBytesMax {
+		key = fmt.Sprintf("%.4s...", key)
+	}
+	if strings.ContainsFunc(key, isInvisible) {
+		return fmt.Sprintf("%q", key)
+	}
+	return key
+}
+
+// Mistakes returns how many mistakes there are so far.
+func (w *Walker) Mistakes() int { return w.mistakes }
+
+// Err returns an error with a line for each of the first mistakes, or nil.
+func (w *Walker) Err() error {
+	if more := w.mistakes - errorsMax; more > 0 {
+		return fmt.Errorf("%w\n%s: and %d more", errors.Join(w.errs...), w.path, more)
+	}
+	return errors.Join(w.errs...)
+}
+
+// Each reads a mapping whose keys the caller checks. It refuses a repeated key. A missing value is
+// refused by the method that reads it.
+func (w *Walker) Each(n *yaml.Node, read func(key, value *yaml.Node)) {
+	if !w.is(n, yaml.MappingNode, "expected lines of the form key: value, with a space after the colon") {
+		return
+	}
+	outer := w.key
+	seen := map[string]int{}
+	for pair := range slices.Chunk(n.Content, 2) {
+		key := *resolve(pair[0])
+		w.key = key.Value
+		if w.Normalize != nil {
+			key.Value = w.Normalize(key.Value)
+		}
+		switch {
+		case key.Kind != yaml.ScalarNode:
+			w.Fail(&key, "a key must be a word, not a list or mapping")
+		case seen[key.Value] != 0:
+			w.Fail(&key, "given twice, first in line %d: keep one", seen[key.Value])
+		default:
+			seen[key.Value] = key.Line
+			read(&key, resolve(pair[1]))
+		}
+	}
+	w.key = outer
+}
+
+// Fields has, for each key of a mapping, the function that reads its value.
+type Fields map[string]func(value *yaml.Node)
+
+// Fields reads a mapping. It refuses unknown and repeated keys, and keys without a value. Those in
+// mayBeEmpty are skipped if they have none.
+func (w *Walker) Fields(n *yaml.Node, known Fields, mayBeEmpty ...string) {
+	w.Each(n, func(key, value *yaml.Node) {
+		switch read := known[key.Value]; {
+		case read == nil:
+			w.Fail(key, "unknown key: the keys here are %s", strings.Join(slices.Sorted(maps.Keys(known)), ", "))
+		case !IsNull(value):
+			read(value)
+		case !slices.Contains(mayBeEmpty, key.Value):
+			w.Fail(key, noValue)
+		}
+	})
+}
+
+// List returns the items of a list.
+func (w *Walker) List(n *yaml.Node) (items []*yaml.Node) {
+	if w.is(n, yaml.SequenceNode, "expected a list: begin each item with a dash and a space") {
+		for _, item := range n.Content {
+			items = append(items, resolve(item))
+		}
+	}
+	return items
+}
+
+// Word reports whether n is a single value. If not, it records the mistake.
+func (w *Walker) Word(n *yaml.Node) bool {
+	return w.is(n, yaml.ScalarNode, "expected one value, not a list or key: value. Put no space after a colon in a value")
+}
+
+// Words returns the single values of a list, or n if it is one.
+func (w *Walker) Words(n *yaml.Node) []*yaml.Node {
+	items := []*yaml.Node{n}
+	if n.Kind == yaml.SequenceNode {
+		items = w.List(n)
+	}
+	return slices.DeleteFunc(items, func(item *yaml.Node) bool { return !w.Word(item) })
+}
+
+const noValue = "the value is missing: give one, or delete the line"
+
+func (w *Walker) is(n *yaml.Node, kind yaml.Kind, otherwise string) bool {
+	switch {
+	case IsNull(n):
+		w.Fail(n, noValue)
+	case n.Kind != kind:
+		w.Fail(n, "%s", otherwise)
+	default:
+		return true
+	}
+	return false
+}
+
+// IsNull reports whether n is a missing value: nothing, ~ or null.
+func IsNull(n *yaml.Node) bool { return n.ShortTag() == "!!null" }
+
+func resolve(n *yaml.Node) *yaml.Node {
+	if n.Kind == yaml.AliasNode {
+		return n.Alias
+	}
+	return n
+}
