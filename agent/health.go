@@ -35,9 +35,6 @@ func (a *Agent) Problems() finding.List {
 	return list
 }
 
-// Doing returns the sentence of the most urgent problem that does harm now, or "".
-func (a *Agent) Doing() string { return health.Doing(a.Problems()) }
-
 // whyNoCluster says what an agent without a cluster is waiting for.
 func (a *Agent) whyNoCluster(boot membership.Status, host finding.List) string {
 	doing := strings.Join(append([]string{boot.Doing}, boot.Of...), " ")
@@ -57,19 +54,15 @@ func (a *Agent) whyNoCluster(boot membership.Status, host finding.List) string {
 
 // OwnStatus returns the part of the status that this agent knows without asking another. It takes an
 // answered heartbeat as proof of a quorum.
-func (a *Agent) OwnStatus() *api.StatusResponse {
-	s := a.statusWithoutDetour()
-	health.Report(s, a.brokenPathOfMember())
-	return s
-}
+func (a *Agent) OwnStatus() *api.StatusResponse { return a.statusWith(a.brokenPathOfMember()) }
 
-func (a *Agent) statusWithoutDetour() *api.StatusResponse {
+func (a *Agent) statusWith(detour *finding.Finding) *api.StatusResponse {
 	s := &api.StatusResponse{
 		Agent: a.Name(), ServerId: a.ServerID(), ClusterId: a.ClusterID(), Reach: a.Reach(), Behind: a.Behind(),
 	}
 	s.HasQuorum = s.Reach == api.Reason_REASON_OK
 	_, s.Draining = a.Sessions().Draining()
-	health.Report(s, finding.NotReadyYet.Each(a.Starting())...)
+	health.Report(s, append(finding.NotReadyYet.Each(a.Starting()), detour)...)
 	return s
 }
 
@@ -81,7 +74,7 @@ func (a *Agent) Started() bool {
 	if a.wasReady.Load() {
 		return true
 	}
-	v, node := health.Of(a.statusWithoutDetour()), a.Node()
+	v, node := health.Of(a.statusWith(nil)), a.Node()
 	mayLackQuorum := v.Has(health.NoQuorum) || v.Has(health.NoLeader) && finding.CannotConnect.In(a.hostFindings())
 	survives := mayLackQuorum && node != nil && node.HasState() || a.recovery.Stopped()
 	if v.Ready() || survives && a.cfg.Clock()-a.startedAt >= survivorAfter {

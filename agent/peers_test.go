@@ -4,13 +4,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/api/health"
 )
 
 // The status of a new agent that sees nobody points at --join, if that is set.
 func TestNewAgentThatSeesNobody(t *testing.T) {
 	a := lonely(t, &slowStore{files: map[string][]byte{}}, func() time.Duration { return 0 })
 	for _, a.cfg.Joins = range []bool{false, true} {
-		if got := a.Doing(); strings.Contains(got, "check that --join names") != a.cfg.Joins {
+		if got := health.Doing(a.Problems()); strings.Contains(got, "check that --join names") != a.cfg.Joins {
 			t.Errorf("with --join: %t; it says %q", a.cfg.Joins, got)
 		}
 	}

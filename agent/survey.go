@@ -3,7 +3,6 @@ package agent
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -39,9 +38,7 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	if leaderless {
 		causes, obstacle = a.surveyWithoutLeader(ctx, members, leader != "")
 	} else {
-		if !finding.AddressLost.In(host) {
-			causes.Add(a.detourOutlook())
-		}
+		causes.Add(a.detourOutlook())
 		causes, obstacle = append(causes, a.blockedPorts(members, host)...), a.diskObstacle(members, a.router.Leader().ServerID)
 	}
 	gossip := a.gossipProblem(host)
@@ -76,8 +73,7 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	causes.Add(gossip, finding.CAExpires.From(host))
 	causes.Add(members.Found()...)
 	causes.Add(a.cfg.Bootstrap.ExpectWarning(int(members.Voters)))
-	members.Findings, members.Outlook, members.Warnings = nil, nil, nil
-	members.Add(causes...)
+	members.Findings = causes
 	return members, obstacle
 }
 
@@ -229,7 +225,6 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, li
 // those that have not failed authentication. failures has the system's errors, by address.
 func (a *Agent) whyNoAnswer(agents []membership.Member, failures map[string]string) (causes finding.List) {
 	var refused, silent, errs []string
-	reason := ""
 	for _, m := range agents {
 		who, problem := m.Name+" at "+m.Address, ""
 		if a.cfg.DialProblem != nil {
@@ -241,15 +236,11 @@ func (a *Agent) whyNoAnswer(agents []membership.Member, failures map[string]stri
 				errs = append(errs, failure)
 			}
 		} else {
-			refused, reason = append(refused, who), cmp.Or(reason, problem)
+			refused = append(refused, who+": "+problem)
 		}
 	}
 	if len(refused) > 0 {
-		first := refused[0] + ": " + reason
-		if len(refused) > 1 {
-			first += fmt.Sprintf(" (and %d more)", len(refused)-1)
-		}
-		causes.Add(finding.ForeignTarget.New(first))
+		causes.Add(finding.ForeignTarget.New(finding.FirstOf(refused)))
 	}
 	if len(errs) > 0 {
 		causes.Add(finding.NoAnswerBecause.New(someOf(silent), someOf(errs)))
@@ -330,9 +321,4 @@ func (a *Agent) nameOfMember(m *linkpb.RaftServer) string {
 	return cmp.Or(a.nameOf(m.ServerId), m.ServerId)
 }
 
-func someOf(names []string) string {
-	if len(names) > namedMax {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:namedMax], ", "), len(names)-namedMax)
-	}
-	return strings.Join(names, ", ")
-}
+func someOf(names []string) string { return finding.Some(names, namedMax) }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
+	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
@@ -40,8 +41,8 @@ func TestStoryRecoveryThatWasAMistake(t *testing.T) {
 		fresh.Host.Disk.Wipe()
 		fresh.Host.Restart()
 		time.Sleep(time.Minute)
-		if a := fresh.Agent(); a.ClusterID() != "" || !strings.Contains(a.Doing(), "more than one cluster") {
-			c.Fatal("the new host joins %q; it says %q", a.ClusterID(), a.Doing())
+		if a := fresh.Agent(); a.ClusterID() != "" || !strings.Contains(health.Doing(a.Problems()), "more than one cluster") {
+			c.Fatal("the new host joins %q; it says %q", a.ClusterID(), health.Doing(a.Problems()))
 		}
 
 		cut.Host.PowerOff()
@@ -74,8 +75,8 @@ func TestStoryNewHostBesideAWaitingVoter(t *testing.T) {
 		back.Host.Restart()
 		fresh.Host.Restart()
 		c.Wait(time.Minute, "new host that has joined", func() bool { return fresh.Agent().ClusterID() == result.ClusterID })
-		if !strings.Contains(back.Agent().Doing(), "raftlock admin follow") {
-			c.Fatal("%s says %q", back.Host.Name, back.Agent().Doing())
+		if !strings.Contains(health.Doing(back.Agent().Problems()), "raftlock admin follow") {
+			c.Fatal("%s says %q", back.Host.Name, health.Doing(back.Agent().Problems()))
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
+	"github.com/raftlock/raftlock/api/health"
 )
 
 // loseJoinTargets makes --join useless, and gives the agents time to remember each other.
@@ -48,7 +49,7 @@ func TestStoryRecoverWithoutJoinTargets(t *testing.T) {
 		c.served(result.ClusterID, left, follower)
 
 		late.Host.Restart()
-		c.Wait(time.Minute, "late host that says what to do", func() bool { return strings.Contains(late.Agent().Doing(), "raftlock admin follow") })
+		c.Wait(time.Minute, "late host that says what to do", func() bool { return strings.Contains(health.Doing(late.Agent().Problems()), "raftlock admin follow") })
 		_, err = late.Agent().Recovery().Follow(context.Background(), "")
 		c.must("follow", err)
 		c.served(result.ClusterID, late)
@@ -64,14 +65,14 @@ func TestStoryAgentSeesNobody(t *testing.T) {
 		c.loseJoinTargets()
 		undo := c.W.Net.Isolate(m.Host)
 		m.Host.Restart()
-		c.Wait(time.Minute, "agent that says that it sees nobody", func() bool { return strings.HasPrefix(m.Agent().Doing(), "sees no other agent") })
+		c.Wait(time.Minute, "agent that says that it sees nobody", func() bool { return strings.HasPrefix(health.Doing(m.Agent().Problems()), "sees no other agent") })
 		_, err := m.Agent().Recovery().Look(context.Background(), recovery.Options{})
-		if _, ok := errors.AsType[recovery.Refusal](err); !ok || strings.Contains(err.Error()+m.Agent().Doing(), "admin recover") {
-			c.Fatal("a recovery is answered with %q, and the status is %q", err, m.Agent().Doing())
+		if _, ok := errors.AsType[recovery.Refusal](err); !ok || strings.Contains(err.Error()+health.Doing(m.Agent().Problems()), "admin recover") {
+			c.Fatal("a recovery is answered with %q, and the status is %q", err, health.Doing(m.Agent().Problems()))
 		}
 		undo()
 		c.served(id, m)
-		if doing := m.Agent().Doing(); doing != "" {
+		if doing := health.Doing(m.Agent().Problems()); doing != "" {
 			c.Fatal("it still says %q", doing)
 		}
 	})

@@ -247,7 +247,7 @@ func TestStoryWaitingVoterIsNoRival(t *testing.T) {
 		c.recoverAt(left)
 		c.otherThan(left).Host.Restart()
 		time.Sleep(10 * time.Second)
-		if asked, says := c.surveysIn(time.Minute)[left.Host.Name], left.Agent().Doing(); asked > 0 || says != "" {
+		if asked, says := c.surveysIn(time.Minute)[left.Host.Name], health.Doing(left.Agent().Problems()); asked > 0 || says != "" {
 			c.Fatal("the new leader asks %d questions, and says %q; want none, and nothing", asked, says)
 		}
 	}, threeVoters)

@@ -41,7 +41,6 @@ func notOwnAddress(bind string) string {
 }
 
 // loopbackRemark returns a finding if the settings expect other hosts, but a loopback address keeps them out.
-// Otherwise it returns "".
 func (o Options) loopbackRemark() *finding.Finding {
 	bind, advertised := o.addresses()
 	remote := slices.IndexFunc(o.Join, mayBeRemote)

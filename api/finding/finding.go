@@ -117,6 +117,22 @@ func Sentence(f *Finding) string {
 	return f.Text + "; " + f.Cure
 }
 
+// Some joins names for a finding's value, and only counts those beyond the limit.
+func Some(names []string, limit int) string {
+	if more := len(names) - limit; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), more)
+	}
+	return strings.Join(names, ", ")
+}
+
+// FirstOf shortens a list to its first text and the number of the others.
+func FirstOf(texts []string) string {
+	if len(texts) > 1 {
+		return fmt.Sprintf("%s (and %d more)", texts[0], len(texts)-1)
+	}
+	return strings.Join(texts, "")
+}
+
 // List is a list of findings. It has no nil.
 type List []*Finding
 

@@ -56,7 +56,7 @@ var (
 	})
 	AddressLost = row(Row{
 		Code: "address_lost", Severity: Problem, Manual: "docs/operate.md#addresses",
-		Hides: []string{"no_answer", "silent_member", "unlinked_member", "not_in_gossip", "udp", "own_loopback", "loopback", "outer_address", "voters_down"},
+		Hides: []string{"on_detour", "no_answer", "silent_member", "unlinked_member", "not_in_gossip", "udp", "own_loopback", "loopback", "outer_address", "voters_down"},
 		Text:  "this host no longer has the address {address}, so other agents cannot connect to it",
 		Cure:  "set --bind to the new address, or to an interface or subnet, and restart the agent",
 	})
@@ -75,7 +75,7 @@ var (
 	})
 	TenantLink = row(Row{
 		Code: "tenant_link", Severity: Problem, Symptom: true, Manual: "docs/tenants.md",
-		Text: "{one of the following, or what is wrong with the token or the pins}", // refusals have the same text
+		Text: "{what is wrong with the token or the pins}", // refusals have the same text
 	})
 	ServersUnreachable = TenantLink.or("cannot reach the servers: {error}", "")
 	ServersAtWrongPort = TenantLink.or("cannot reach the servers: {error}", "a tenant's --join takes the servers' port for tenants (7953 if you give none), not their gossip or peer port")

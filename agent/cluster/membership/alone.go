@@ -25,7 +25,7 @@ func (b *Bootstrap) awaitsSilentTargets(v snapshot, now time.Time) bool {
 	silent, left := b.cfg.SilentTargets(), b.began.Add(silenceMax).Sub(now)
 	switch {
 	case len(silent) > 0 && left > 0:
-		b.setDoing(finding.NoClusterAlone.New(silenceMax.Seconds()).Text, firstOf(silent)...)
+		b.setDoing(finding.NoClusterAlone.New(silenceMax.Seconds()).Text, finding.FirstOf(silent))
 		b.unanswered = true
 		return true
 	case v.untried:

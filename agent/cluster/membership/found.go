@@ -50,7 +50,7 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 		return b.awaitCluster(v)
 	}
 	if len(v.foreignTargets) > 0 {
-		b.setDoing(finding.NoClusterForeign.Text, firstOf(v.foreignTargets)...)
+		b.setDoing(finding.NoClusterForeign.Text, finding.FirstOf(v.foreignTargets))
 		return warnInterval
 	}
 	now := time.Now()
@@ -375,14 +375,6 @@ func names(peers []peer) []string {
 		out[i] = p.Name
 	}
 	return out
-}
-
-// firstOf shortens a list to its first text and the number of the others.
-func firstOf(texts []string) []string {
-	if len(texts) < 2 {
-		return texts
-	}
-	return []string{texts[0], fmt.Sprintf("(and %d more)", len(texts)-1)}
 }
 
 func later(a, b time.Time) time.Time {

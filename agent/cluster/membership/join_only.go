@@ -22,7 +22,7 @@ const joinOnlyHint = "(if this lasts, a first voter may have --join-only, with w
 // awaitCluster is the step of an agent with Config.JoinOnly that sees no cluster.
 func (b *Bootstrap) awaitCluster(v snapshot) time.Duration {
 	if len(v.foreignTargets) > 0 {
-		b.setDoing(finding.NoClusterForeign.Text, append(firstOf(v.foreignTargets), joinOnlyAdvice)...)
+		b.setDoing(finding.NoClusterForeign.Text, finding.FirstOf(v.foreignTargets), joinOnlyAdvice)
 	} else {
 		b.setDoing(finding.NoClusterToJoin.Text, b.settingsHints(v)...)
 		b.setDetail(" " + joinOnlyAdvice)

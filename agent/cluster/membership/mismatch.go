@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -37,7 +38,7 @@ func (b *Bootstrap) otherSettings(v snapshot) string {
 		}
 	}
 	slices.Sort(others)
-	return strings.Join(firstOf(others), " ")
+	return finding.FirstOf(others)
 }
 
 const sameEverywhere = "it must be the same on every agent"

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/uplink"
+	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -50,9 +51,9 @@ type Tenant struct {
 	cfg    TenantConfig
 	probes chan struct{} // see Probe
 
-	leader  atomic.Pointer[Leader] // nil: there is no link
-	trouble atomic.Pointer[string] // see Trouble
-	links   atomic.Uint32          // how many links the leader has, as last heard
+	leader  atomic.Pointer[Leader]          // nil: there is no link
+	trouble atomic.Pointer[finding.Finding] // see Trouble
+	links   atomic.Uint32                   // how many links the leader has, as last heard
 	hint    namedLeader
 
 	// Only Run uses the rest.
@@ -76,16 +77,8 @@ func (t *Tenant) Leader() Leader {
 }
 
 // Trouble says why the servers refuse this sidecar, or why they or their leader cannot be reached. Otherwise it
-// returns "".
-func (t *Tenant) Trouble() string { return cmp.Or(t.reported(), t.hint.unreached()) }
-
-// reported returns the detail of the last report.
-func (t *Tenant) reported() string {
-	if text := t.trouble.Load(); text != nil {
-		return *text
-	}
-	return ""
-}
+// returns nil.
+func (t *Tenant) Trouble() *finding.Finding { return cmp.Or(t.trouble.Load(), t.hint.unreached()) }
 
 // Probe is a liveness check: it returns nil as soon as Run is idle.
 func (t *Tenant) Probe(ctx context.Context) error {
@@ -120,7 +113,7 @@ func (t *Tenant) serve(ctx context.Context, a *attempt) (next *attempt) {
 	t.hint.forget()
 	t.leader.Store(&leader)
 	defer t.leader.Store(nil)
-	t.report(api.Reason_REASON_NO_LEADER, "") // until a heartbeat is answered
+	t.report(api.Reason_REASON_NO_LEADER, nil) // until a heartbeat is answered
 
 	up := link.NewOutbox[*link.Up](a.conn)
 	current := &silentLink{sender: newSender(up), number: a.number, cluster: w.Tenant.GetClusterId()}
@@ -168,10 +161,10 @@ func (t *Tenant) spread() time.Duration {
 }
 
 // report tells the sessions why there is no link: NO_LEADER, NO_QUORUM, or the reason of a refusal.
-func (t *Tenant) report(why api.Reason, detail string) {
-	if detail != "" && t.reported() == "" {
+func (t *Tenant) report(why api.Reason, trouble *finding.Finding) {
+	detail := finding.Sentence(trouble)
+	if before := t.trouble.Swap(trouble); before == nil && trouble != nil {
 		t.cfg.Log.Warn("no connection to the leader", "reason", detail)
 	}
-	t.trouble.Store(&detail)
 	t.cfg.Sessions.SetRefusal(why, detail)
 }

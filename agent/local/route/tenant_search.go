@@ -50,7 +50,7 @@ type tenantSearch struct {
 	// quorum, and that reached no server.
 	failed, refused, withoutQuorum, unreached int
 	// unresolved says why the latest attempt failed, if that was in the lookup of a name.
-	unresolved string
+	unresolved *finding.Finding
 }
 
 // search returns an accepted attempt. It returns nil when ctx ends, and when the current link works
@@ -88,7 +88,7 @@ func (t *Tenant) search(ctx context.Context, current *silentLink) *attempt {
 				return nil
 			}
 			if unanswered >= failuresToReport {
-				s.tell(api.Reason_REASON_NO_QUORUM, cmp.Or(s.unresolved, finding.ServersSilent.Text))
+				s.tell(api.Reason_REASON_NO_QUORUM, cmp.Or(s.unresolved, finding.ServersSilent.New()))
 			}
 			start(&attempt{address: s.nextAddress()})
 		case a := <-answers:
@@ -164,8 +164,8 @@ func (s *tenantSearch) accept(a *attempt) bool {
 // worth a try.
 func (s *tenantSearch) note(a *attempt) (hint string) {
 	s.cfg.Log.Debug("cannot connect to leader", "to", a.address, "error", a.err)
-	if s.unresolved = ""; errors.As(a.err, new(*net.DNSError)) {
-		s.unresolved = finding.ServersUnresolved.New(a.err).Text
+	if s.unresolved = nil; errors.As(a.err, new(*net.DNSError)) {
+		s.unresolved = finding.ServersUnresolved.New(a.err)
 	}
 	w := a.welcome
 	if w != nil {
@@ -173,11 +173,11 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 		if w.Refusal != linkpb.Welcome_REFUSAL_NOT_LEADER {
 			s.hint.forget()
 		} else if s.hint.named(w.LeaderAddress, unreachedAfter+s.spread()) { // a new leader may be busy with logins
-			s.cfg.Log.Warn("no leader is reachable", "reason", s.hint.unreached())
+			s.cfg.Log.Warn("no leader is reachable", "reason", finding.Sentence(s.hint.unreached()))
 		}
 	}
 	switch why, detail := refusalOf(a); {
-	case detail != "":
+	case detail != nil:
 		s.unreached = 0
 		s.refused++
 		if s.refused >= failuresToReport {
@@ -193,7 +193,7 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 		}
 		s.noteNoQuorum(detail)
 	case w.Tenant.GetNoQuorum():
-		s.noteNoQuorum("")
+		s.noteNoQuorum(nil)
 	case s.current != nil && w.Term <= s.last.Term && (w.Refusal == linkpb.Welcome_REFUSAL_OLD_LINK || w.LeaderAddress != ""):
 		s.withoutQuorum = 0
 		s.current.hung = s.cfg.Sessions.SilentThirds() >= 2+s.relinks
@@ -201,7 +201,7 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 			s.relinks = min(s.relinks+1, relinksMax)
 			s.cfg.Log.Info("the leader does not answer heartbeats; reconnecting", "term", s.last.Term)
 		}
-		s.tell(api.Reason_REASON_NO_LEADER, "")
+		s.tell(api.Reason_REASON_NO_LEADER, nil)
 	case w.Refusal == linkpb.Welcome_REFUSAL_OLD_LINK: // the leader accepted an attempt whose answer has not come
 		s.number = max(s.number, a.number+1)
 	default:
@@ -209,21 +209,21 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 		if w.LeaderAddress == "" { // otherwise only the leader can tell whether a refusal is over
 			s.refused = 0
 		}
-		s.tell(api.Reason_REASON_NO_LEADER, "")
+		s.tell(api.Reason_REASON_NO_LEADER, nil)
 		return w.LeaderAddress
 	}
 	return ""
 }
 
 // unreachable describes a failed connection, with advice if address has the default gossip or peer port.
-func unreachable(address string, err error) string {
+func unreachable(address string, err error) *finding.Finding {
 	if _, port, _ := net.SplitHostPort(address); port == "7946" || port == "7950" {
-		return finding.Sentence(finding.ServersAtWrongPort.New(err))
+		return finding.ServersAtWrongPort.New(err)
 	}
-	return finding.ServersUnreachable.New(err).Text
+	return finding.ServersUnreachable.New(err)
 }
 
-func (s *tenantSearch) noteNoQuorum(detail string) {
+func (s *tenantSearch) noteNoQuorum(detail *finding.Finding) {
 	s.withoutQuorum++
 	if s.withoutQuorum >= max(failuresToReport, len(s.cfg.Join)) {
 		s.refused = 0
@@ -232,7 +232,7 @@ func (s *tenantSearch) noteNoQuorum(detail string) {
 }
 
 // tell reports why there is no link, unless the current one may still work or a refusal stands.
-func (s *tenantSearch) tell(why api.Reason, detail string) {
+func (s *tenantSearch) tell(why api.Reason, detail *finding.Finding) {
 	switch {
 	case s.current == nil && (why != api.Reason_REASON_NO_LEADER || s.refused < failuresToReport):
 		s.report(why, detail)
@@ -245,18 +245,18 @@ func (s *tenantSearch) tell(why api.Reason, detail string) {
 }
 
 // refusalOf returns what applications are told if an attempt failed because of who this sidecar is.
-// Otherwise detail is empty.
-func refusalOf(a *attempt) (why api.Reason, detail string) {
+// Otherwise detail is nil.
+func refusalOf(a *attempt) (why api.Reason, detail *finding.Finding) {
 	if errors.Is(a.err, ErrCredentials) {
-		return api.Reason_REASON_DENIED, a.err.Error()
+		return api.Reason_REASON_DENIED, finding.TenantLink.New(a.err)
 	}
 	switch a.welcome.GetRefusal() {
 	case linkpb.Welcome_REFUSAL_UNSPECIFIED, linkpb.Welcome_REFUSAL_NOT_LEADER, linkpb.Welcome_REFUSAL_OLD_LINK:
-		return api.Reason_REASON_OK, ""
+		return api.Reason_REASON_OK, nil
 	case linkpb.Welcome_REFUSAL_QUOTA:
 		why = api.Reason_REASON_LIMIT
 	default:
 		why = api.Reason_REASON_DENIED
 	}
-	return why, finding.SidecarRefused.New(cmp.Or(a.welcome.Tenant.GetDetail(), a.welcome.Refusal.String())).Text
+	return why, finding.SidecarRefused.New(cmp.Or(a.welcome.Tenant.GetDetail(), a.welcome.Refusal.String()))
 }

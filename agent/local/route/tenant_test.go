@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/agent/local/uplink"
+	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -194,7 +195,7 @@ func TestTenantNamesTheLeaderThatItCannotReach(t *testing.T) {
 			saysAfter := func(d time.Duration, want string) {
 				t.Helper()
 				time.Sleep(d)
-				if got, _, _ := strings.Cut(s.router.Trouble(), ":"); got != want {
+				if got, _, _ := strings.Cut(finding.Sentence(s.router.Trouble()), ":"); got != want {
 					t.Errorf("it says %q, want %q", got, want)
 				}
 			}
@@ -248,13 +249,13 @@ func TestTenantSaysWhyItIsRefused(t *testing.T) {
 			for range 100 {
 				s.after(t, 100*time.Millisecond, "", c.want, 30)
 			}
-			if _, detail := s.host.Refusal(); !strings.HasSuffix(detail, "the cause") || detail != s.router.Trouble() {
+			if _, detail := s.host.Refusal(); !strings.HasSuffix(detail, "the cause") || detail != finding.Sentence(s.router.Trouble()) {
 				t.Errorf("the detail is %q", detail)
 			}
 			s.change(func() { s.refuse = map[string]*linkpb.Welcome{"b": denied} })
 			s.after(t, 4*time.Second, "a", reached, 3)
-			if why, _ := s.host.Refusal(); why != reached || s.router.Trouble() != "" {
-				t.Errorf("still %v, %q", why, s.router.Trouble())
+			if why, _ := s.host.Refusal(); why != reached || finding.Sentence(s.router.Trouble()) != "" {
+				t.Errorf("still %v, %q", why, finding.Sentence(s.router.Trouble()))
 			}
 		})
 	}

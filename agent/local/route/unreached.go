@@ -42,7 +42,7 @@ func (p *poll) failure(quorum bool) string {
 	}
 	switch {
 	case at != "" && (p.leader.address == "" || p.noLink):
-		return cannotReach(at)
+		return finding.NamedLeaderSilent.New(at).Text
 	case quorum || len(p.failed) == 0:
 		return ""
 	}
@@ -51,10 +51,6 @@ func (p *poll) failure(quorum bool) string {
 		failed = append(failed[:namedMax], "...")
 	}
 	return "too few voters answer: cannot reach " + strings.Join(failed, ", ")
-}
-
-func cannotReach(leader string) string {
-	return finding.NamedLeaderSilent.New(leader).Text
 }
 
 // namedLeader notices that the servers keep naming a leader from which a tenant's sidecar hears nothing.
@@ -88,14 +84,14 @@ func (n *namedLeader) forget() {
 	n.address, n.overdue = "", false
 }
 
-// unreached names the leader that cannot be reached, or returns "".
-func (n *namedLeader) unreached() string {
+// unreached names the leader that cannot be reached, or returns nil.
+func (n *namedLeader) unreached() *finding.Finding {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.overdue {
-		return ""
+		return nil
 	}
-	return cannotReach(n.address)
+	return finding.NamedLeaderSilent.New(n.address)
 }
 
 // isUnreachable reports whether an attempt to make a link failed without an answer.

@@ -44,12 +44,8 @@ func addKeys(to *api.StatusResponse, s Security, seen []Seen) {
 		to.Keys = append(to.Keys, &api.Key{Id: id, Missing: names(without(id, seen))})
 	}
 	// Before the agent has a cluster, the status field Doing already names these join targets.
-	if n := len(s.ForeignTargets); n > 0 && to.ClusterId != "" {
-		target := s.ForeignTargets[0]
-		if n > 1 {
-			target += fmt.Sprintf(" (and %d more)", n-1)
-		}
-		to.Findings = append(to.Findings, finding.ForeignTarget.New(target))
+	if len(s.ForeignTargets) > 0 && to.ClusterId != "" {
+		to.Findings = append(to.Findings, finding.ForeignTarget.New(finding.FirstOf(s.ForeignTargets)))
 	}
 	to.Findings = slices.Concat(to.Findings, nextKeySteps(s, withUnseen(seen, to.Nodes), to.HasQuorum))
 }
@@ -81,14 +77,14 @@ func nextKeySteps(s Security, seen []Seen, hasQuorum bool) (steps finding.List) 
 	living := slices.DeleteFunc(slices.Clone(seen), func(a Seen) bool { return !a.Alive })
 	if missing := without(newest, living); len(missing) > 0 {
 		if slices.ContainsFunc(missing, func(a Seen) bool { return len(a.Keys) == 0 }) {
-			return append(steps, finding.KeyFileMissing.New(newest, some(names(missing))))
+			return append(steps, finding.KeyFileMissing.New(newest, some(missing)))
 		}
-		return append(steps, finding.KeyMissing.New(newest, some(names(missing))))
+		return append(steps, finding.KeyMissing.New(newest, some(missing)))
 	}
 	if !hasQuorum { // the rest of the cluster may be running without the newest key
 		return steps
 	}
-	away := some(names(without(newest, seen))) // they would return with the old key file
+	away := some(without(newest, seen)) // they would return with the old key file
 	if s.Plaintext && away == "" {
 		steps.Add(finding.PlaintextEnds.New(allHave(len(living)), newest))
 	} else if s.Plaintext {
@@ -160,10 +156,5 @@ func names(all []Seen) (out []string) {
 // namesMax is how many agents a sentence names.
 const namesMax = 5
 
-// some joins up to namesMax names for a message.
-func some(names []string) string {
-	if more := len(names) - namesMax; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:namesMax], ", "), more)
-	}
-	return strings.Join(names, ", ")
-}
+// some names up to namesMax agents for a message.
+func some(agents []Seen) string { return finding.Some(names(agents), namesMax) }

@@ -17,8 +17,7 @@ func (s *Sidecar) Problems() finding.List { return s.problems(nil) }
 // problems is Problems, with those that the leader's answer shows. use may be nil.
 func (s *Sidecar) problems(use *linkpb.TenantUse) finding.List {
 	list := s.cfg.Problems.List()
-	list.Add(finding.TenantLink.Each(s.router.Trouble())...)
-	list.Add(s.unknownToken(use))
+	list.Add(s.router.Trouble(), s.unknownToken(use))
 	if s.ClusterID() == "" {
 		list.Add(finding.NoClusterForTenant.New())
 	}

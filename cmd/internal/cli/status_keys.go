@@ -19,10 +19,8 @@ func security(s raftlock.Status) string {
 	var keys []string
 	for _, k := range s.Keys {
 		on := onKnownAgents(s)
-		if some := k.Missing; len(some) > agentsNamed {
-			on = fmt.Sprintf("missing on %s and %d more", strings.Join(some[:agentsNamed], ", "), len(some)-agentsNamed)
-		} else if len(some) > 0 {
-			on = "missing on " + strings.Join(some, ", ")
+		if len(k.Missing) > 0 {
+			on = "missing on " + finding.Some(k.Missing, agentsNamed)
 		}
 		keys = append(keys, k.ID+" "+on)
 	}

@@ -89,7 +89,7 @@ func (o *overview) cluster(now time.Time, width int) frame {
 		return o.silent(frame{{text: "asking the agent", style: title}})
 	}
 	health := frameLine{text: "healthy:    " + plain(v.text), style: good, label: labelWidth}
-	if v.code != 0 {
+	if len(s.Conditions) > 0 {
 		health.style = alarm
 	}
 	p := o.silent(frame{{text: top, style: title}})
