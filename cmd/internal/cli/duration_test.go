@@ -3,7 +3,16 @@ package cli
 import (
 	"testing"
 	"time"
+
+	"github.com/spf13/pflag"
 )
+
+func parseDuration(text string) (d time.Duration, err error) {
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	durationVar(flags, &d, "wait", "", 0, "")
+	err = flags.Set("wait", text)
+	return d, err
+}
 
 func TestDurationsWithoutAUnit(t *testing.T) {
 	for text, want := range map[string]time.Duration{
