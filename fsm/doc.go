@@ -3,7 +3,7 @@
 // package uses no clock, no network and no disk, so RaftLock's guarantees can be stated, tested and
 // fuzzed here.
 //
-// The state machine keeps the invariants I1 to I8 of the design (docs/design.md section 4).
+// The state machine keeps the invariants I1 to I8 of the design (DESIGN.md section 4).
 // State.Check verifies them as far as a single state can show them; tests and simulations call it
 // after every command. Input never causes a panic: an unreadable entry is skipped (it is "void"),
 // and a command that cannot be carried out is answered with a refusal. Only a broken invariant

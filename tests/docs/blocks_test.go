@@ -14,9 +14,6 @@ import (
 
 const root = "../.."
 
-// design is for those who change RaftLock. Nobody is meant to type its blocks.
-const design = "design.md"
-
 // A block is one fenced part of a page.
 type block struct {
 	page string
@@ -56,9 +53,7 @@ func pages(t testing.TB) []string {
 	}
 	all := []string{"README.md", "consensus/README.md", "examples/README.md", "examples/payment/README.md", "sim/README.md", "sim/promise/README.md"}
 	for _, path := range found {
-		if name := filepath.Base(path); name != design {
-			all = append(all, "docs/"+name)
-		}
+		all = append(all, "docs/"+filepath.Base(path))
 	}
 	return all
 }

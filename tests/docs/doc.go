@@ -2,7 +2,7 @@
 // people to type, or check it where it cannot be run. They also compare what the
 // documentation says about flags, errors, metrics and fields with the code.
 //
-// A page is a file of docs/, except the design and the decisions, or one of the READMEs that
+// A page is a file of docs/, or one of the READMEs that
 // blocks_test.go lists. The language of a fenced block decides what happens with it:
 //
 //	sh         run with bash, as a user who has started "make run" would

@@ -65,7 +65,7 @@ func TestInstallScript(t *testing.T) {
 	}
 	// The source keeps the linked pages beside their code, and in a package they are beside the others.
 	for page, linked := range map[string]string{
-		"faq.md": "payment.md", "design.md": "raft-library.md", "how-tested.md": "promise.md",
+		"faq.md": "payment.md", "how-tested.md": "promise.md",
 		"promise.md": "simulation.md", "payment.md": "fencing.md", "README.md": "python.md", "go.md": "fencing.md",
 		"protect.md": "check.md", "check.md": "check.sh",
 	} {

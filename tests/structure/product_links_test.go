@@ -12,7 +12,7 @@ import (
 
 // The product names a place in the manual by its path, or by a heading in quotes and its page.
 var (
-	manualPath    = regexp.MustCompile(`(?:\bdocs/|/usr/share/doc/raftlock/|\]\(|\s)((?:decisions/)?[a-z0-9][a-z0-9-]*\.md)\b(?:#([a-z0-9-]+))?`)
+	manualPath    = regexp.MustCompile(`(?:\bdocs/|/usr/share/doc/raftlock/|\]\(|\s)([a-z0-9][a-z0-9-]*\.md)\b(?:#([a-z0-9-]+))?`)
 	manualHeading = regexp.MustCompile(`"([A-Z][^"\\\n]*)\\?" in (?:docs/)?([a-z-]+\.md)`)
 )
 

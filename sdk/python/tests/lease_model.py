@@ -1,4 +1,4 @@
-"""What an agent and a leader may do to the deadlines of one session (docs/design.md, section 5).
+"""What an agent and a leader may do to the deadlines of one session (DESIGN.md, section 5).
 
 The model takes the worst case for the client: every renewal counts from now. Commands are applied at
 once, except changes of the TTL and conversions, which wait until the test decides their outcome.

@@ -2,7 +2,7 @@
 
 Nothing outside this package moves a deadline, or decides that a lock is held or lost. A lock is held
 until its holder deadline, a time on this host's CLOCK_BOOTTIME. The leader grants the lock to nobody
-else before that time (docs/design.md, section 5). To audit this, read:
+else before that time (DESIGN.md, section 5). To audit this, read:
 
     holder deadline  records.Hold.deadline; Holds.renew and Holds.update move it, after
                      TTLs.safe_deadline has limited what the agent sent
