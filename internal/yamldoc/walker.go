@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -11,68 +12,61 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-const (
-	// errorsMax is how many of a file's mistakes are shown.
-	errorsMax = 10
-	// keyBytesMax is longer than any of our keys, and shorter than a cluster key or login token.
-	keyBytesMax = 31
-)
+// errorsMax is how many of a file's mistakes are shown.
+const errorsMax = 10
 
-// A Walker reads the nodes of one file, and collects its mistakes. It follows aliases. Its own errors
-// show keys, but no value, because a value may be a secret.
+// secret matches a cluster key or a login token that was pasted into a file by mistake. Every
+// application can read a file's errors in the status.
+var secret = regexp.MustCompile(`(rlk1:|rlt_)[\w-]{8,}`)
+
+// A Walker reads the nodes of one file, and collects its mistakes. It follows aliases.
 type Walker struct {
 	// Normalize, if set, gives the one spelling of a key. Each and Fields see only that.
 	Normalize func(key string) string
 
-	path     string
-	lines    []string
-	key      string // whose value is being read
-	errs     []error
-	mistakes int
+	path  string
+	lines []string
+	key   string // whose value is being read
+	errs  []error
 }
 
 // Fail records a mistake, with the file, the line of n, and the key whose value is being read.
 func (w *Walker) Fail(n *yaml.Node, format string, args ...any) {
-	if w.mistakes++; w.mistakes > errorsMax {
-		return
-	}
 	line := min(max(n.Line, 1), len(w.lines))
-	where := fmt.Sprintf("%s:%d", w.path, line)
+	err := fmt.Errorf(format, args...)
 	if w.key != "" {
-		where += ": " + shown(w.key)
+		err = fmt.Errorf("%s: %w", shown(w.key), err)
 	}
-	err := fmt.Errorf("%s: %w", where, fmt.Errorf(format, args...))
-	if i := strings.IndexFunc(w.lines[line-1], isInvisible); i >= 0 {
+	if i := strings.IndexFunc(w.lines[line-1], func(r rune) bool { return !unicode.IsPrint(r) }); i >= 0 {
 		err = fmt.Errorf("%w. The line has a tab or another invisible character, %+.1q: use plain spaces", err, w.lines[line-1][i:])
 	}
-	w.errs = append(w.errs, err)
+	w.errs = append(w.errs, fmt.Errorf("%s:%d: %w", w.path, line, err))
 }
 
-func isInvisible(r rune) bool { return !unicode.IsPrint(r) }
-
-// shown returns a key for an error. It cuts off what may be a secret, as in token=SECRET.
+// shown returns a key for an error, escaped and without what may be a secret, as in token=SECRET.
 func shown(key string) string {
 	if i := strings.IndexAny(key, ":= "); i >= 0 {
 		key = key[:i+1] + "..."
 	}
-	if len(key) > keyBytesMax {
-		key = fmt.Sprintf("%.4s...", key)
-	}
-	if strings.ContainsFunc(key, isInvisible) {
-		return fmt.Sprintf("%q", key)
-	}
-	return key
+	return strings.Trim(fmt.Sprintf("%.63q", key), `"`)
 }
 
 // Mistakes returns how many mistakes there are so far.
-func (w *Walker) Mistakes() int { return w.mistakes }
+func (w *Walker) Mistakes() int { return len(w.errs) }
 
-// Err returns an error with a line for each of the first mistakes, or nil.
-func (w *Walker) Err() error {
-	if more := w.mistakes - errorsMax; more > 0 {
-		return fmt.Errorf("%w\n%s: and %d more", errors.Join(w.errs...), w.path, more)
+// Err returns the mistakes as Join does.
+func (w *Walker) Err() error { return Join(w.path, w.errs) }
+
+// Join returns an error with a line for each of a file's first mistakes, or nil. It hides secrets.
+func Join(path string, errs []error) error {
+	if more := len(errs) - errorsMax; more > 0 {
+		errs = append(slices.Clone(errs[:errorsMax]), fmt.Errorf("%s: and %d more", path, more))
 	}
-	return errors.Join(w.errs...)
+	err := errors.Join(errs...)
+	if err != nil && secret.MatchString(err.Error()) {
+		return errors.New(secret.ReplaceAllString(err.Error(), "${1}..."))
+	}
+	return err
 }
 
 // Each reads a mapping whose keys the caller checks. It refuses a repeated key. A missing value is
@@ -111,7 +105,8 @@ func (w *Walker) Fields(n *yaml.Node, known Fields, mayBeEmpty ...string) {
 	w.Each(n, func(key, value *yaml.Node) {
 		switch read := known[key.Value]; {
 		case read == nil:
-			w.Fail(key, "unknown key: the keys here are %s", strings.Join(slices.Sorted(maps.Keys(known)), ", "))
+			w.key = ""
+			w.Fail(key, `unknown key "%s": the keys here are %s`, shown(key.Value), strings.Join(slices.Sorted(maps.Keys(known)), ", "))
 		case !IsNull(value):
 			read(value)
 		case !slices.Contains(mayBeEmpty, key.Value):

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestParse(t *testing.T) {
@@ -42,10 +43,10 @@ func TestQuotedQuotas(t *testing.T) {
 	for text, want := range map[string]int{`"50"`: 50, `'50'`: 50, `" 50 "`: 50, `"1e+06"`: 1e6, `"20_000"`: 20000, `50.0`: 50} {
 		f, err := parse("f", "tenants: {a: {quotas: {sidecars: "+text+", requests-per-second: "+text+"}}}")
 		if err != nil || f.tenants[0].Quotas != (Quotas{want, DefaultQuotas.Memory, want}) {
-			t.Errorf("%s: got %+v, %v", text, f.tenants[0].Quotas, err)
+			t.Errorf("%s: got %+v, %v", text, f, err)
 		}
 	}
-	for text, want := range map[string]string{`"010"`: "may be octal", `"1.000"`: "has separators", `"0"`: "from 1 to", `""`: "not a whole number", `[1]`: "not a whole number"} {
+	for text, want := range map[string]string{`"010"`: "may be octal", `"1.000"`: "has separators", `"0"`: "from 1 to", `""`: "not a whole number", `[1]`: "expected one value", `010`: "may be octal", `1.000`: "has separators"} {
 		if _, err := parse("f", "tenants: {a: {quotas: {sidecars: "+text+"}}}"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
 		}
@@ -55,25 +56,31 @@ func TestQuotedQuotas(t *testing.T) {
 func TestParseRefuses(t *testing.T) {
 	in := func(entries string) string { return "tenants:\n  " + entries }
 	for text, want := range map[string]string{
-		"# nothing":                      "f is empty",
-		"tenants: [":                     "f:1: this is not valid YAML",
-		"tenants:\n---\ntenants:":        "f:2: a second document",
-		"tenant: {}":                     `f:1: unknown key "tenant": give tenants`,
-		"tenants: [shop]":                "f:1: expected lines of the form key: value",
-		in("a/b:"):                       `f:2: the tenant's name "a/b"`,
-		in("a:\n  a:"):                   "f:3: a is given twice, first in line 2",
-		in("a: {lock: x}"):               `unknown key "lock": give confirm-first-prefix, kubernetes-namespace, locks, quotas, tokens`,
-		in("a: {tokens: [secret]}"):      "tokens lists hashes",
-		in("a: {locks: []}"):             "locks is empty",
+		"# nothing":               "f is empty",
+		"tenants: [":              "f:1: this is not valid YAML",
+		"tenants:\n---\ntenants:": "f:2: a second document",
+		"tenant: {}":              `f:1: unknown key "tenant": the keys here are tenants`,
+		"---\n":                   "f is empty",
+		in("a: {quotas: }"):       "f:2: quotas: the value is missing",
+		in("a: {locks: }"):        "f:2: locks: the value is missing",
+		in("a: {locks: *secret}"): "f:2: this is not valid YAML",
+		in("a: {token=secret}"):   `unknown key "token=..."`,
+		in("a: {kubernetes-namespace: rlt_secretsecret}"): `"rlt_..."`,
+		"tenants: [shop]":                "f:1: tenants: expected lines of the form key: value",
+		in("a/b:"):                       "f:2: a/b: a tenant's name must",
+		in("a:\n  a:"):                   "f:3: a: given twice, first in line 2",
+		in("a: {lock: x}"):               `unknown key "lock": the keys here are confirm-first-prefix, kubernetes-namespace, locks, quotas, tokens`,
+		in("a: {tokens: [secret]}"):      "f:2: tokens: expected a hash",
+		in("a: {locks: []}"):             "locks: the list is empty",
 		in("a: {locks: ['']}"):           "write locks: all",
 		in("a: {locks: [all]}"):          "write locks: all",
 		in("a: {locks: [a/*]}"):          "not patterns",
 		in(`a: {locks: ["a\n"]}`):        "no control characters",
-		in("a: {locks: [[a/]]}"):         "expected a list of words",
-		in("a:\n  b: {locks: a/b/}"):     `f:3: the prefix "a/b/" of b overlaps "a/" of a`,
+		in("a: {locks: [[a/]]}"):         "expected one value",
+		in("a:\n  b: {locks: a/b/}"):     `f:3: b: the prefix "a/b/" of b overlaps "a/" of a`,
 		in("ab:\n  b: {locks: a}"):       `the prefix "a" of b overlaps "ab/" of ab`,
-		in("a: {quotas: {memory: 16}}"):  `memory "16"`,
-		in("a: {quotas: {sidecars: 0}}"): `the quota "0"`,
+		in("a: {quotas: {memory: 16}}"):  `memory: "16" is not a size`,
+		in("a: {quotas: {sidecars: 0}}"): "sidecars: the quota 0",
 
 		in("a: {kubernetes-namespace: [x]}"):                                           "give the name of one namespace",
 		in("a: {kubernetes-namespace: x}\n  b: {kubernetes-namespace: x}"):             "the namespace x belongs to the tenant a already",
@@ -81,6 +88,30 @@ func TestParseRefuses(t *testing.T) {
 	} {
 		if _, err := parse("f", text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%q: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestOddPrefixesLoadWithAWarning(t *testing.T) {
+	for locks, want := range map[string]string{
+		"[shop/, report, 'a:', büro/]": "",
+		"all\n---":                     "",
+		"shop/, migrations/":           `f:3: "shop/, migrations/" in the locks of shop is one prefix`,
+		"[shop/ migrations/]":          "is one prefix",
+		"\n    - a/\n      - b/":       "is one prefix",
+		"All":                          "literally",
+		"none":                         "literally",
+		"[/shop/]":                     "literally",
+		"['shop/ ']":                   "literally",
+		"shop/\u200b":                  `"shop/\u200b"`,
+		"“shop/”":                      "literally",
+		"${TEAM}/":                     "literally",
+		"[shop]":                       "no slash at its end",
+	} {
+		r := NewRegistry(Config{Path: "f", Wall: time.Now, Log: quiet})
+		err := r.Load("tenants:\n  shop:\n    locks: " + locks)
+		if got := firstProblem(r); err != nil || !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%q: got %v and %q, want %q", locks, err, got, want)
 		}
 	}
 }

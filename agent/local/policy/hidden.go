@@ -1,13 +1,13 @@
 package policy
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/internal/yamldoc"
 )
 
 // Check returns an error with a line for each rule that never decides, if a rule that hides it allows
@@ -26,7 +26,7 @@ func (p *Policy) Check() error {
 			earlier.may = append(earlier.may, r.may...)
 		}
 	}
-	return errors.Join(errs...)
+	return yamldoc.Join(p.file, errs)
 }
 
 // allowsMore returns a verb that r allows and other does not, or "" if there is none.

@@ -35,7 +35,6 @@ type rule struct {
 	locks []string // patterns; none: every lock
 	who   []selector
 	may   []Verb
-	typos []string // warnings about its words without quotes
 }
 
 // Decision is the result of a permission check.
