@@ -119,7 +119,7 @@ func TestCheckReadsThePolicy(t *testing.T) {
 		t.Fatal(err)
 	}
 	code, _, errs := try(nil, "", "config", "check", "--config", settings)
-	if code != 64 || !strings.Contains(errs, policy+`:2: unknown key "lock": did you mean locks?`) {
+	if code != 64 || !strings.Contains(errs, policy+`:2: unknown key "lock": the keys here are locks, may, who`) {
 		t.Errorf("%d, %q", code, errs)
 	}
 	policy = written(t, "rules:\n- who: user:no-such-user\n  may: [take]\n")
