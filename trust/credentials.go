@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftlock/raftlock/internal/pemfile"
 	"github.com/raftlock/raftlock/internal/typed"
 )
 
@@ -144,7 +143,7 @@ func timesAfterRenewals(chain, roots []*x509.Certificate) []time.Time {
 // keyPair parses the contents of a certificate's file and of its key's file.
 func keyPair(certificate, key string) (tls.Certificate, error) {
 	pair, err := tls.X509KeyPair([]byte(typed.Text(certificate)), []byte(typed.Text(key)))
-	if err != nil && pemfile.HasEncryptedKey(key) {
+	if err != nil && strings.Contains(typed.Text(key), "ENCRYPTED") {
 		err = errors.New("the private key is encrypted, and the agent takes no passphrase: " +
 			"decrypt it with openssl pkey -in FILE -out NEW-FILE, and let only the agent's user read the new file")
 	}

@@ -49,9 +49,16 @@ func TestADamagedBlockIsNamed(t *testing.T) {
 		"DER":               string(der) + "\n",
 	} {
 		for _, after := range []string{"", good} {
+			line := len(lines) + 1
+			switch name {
+			case "no BEGIN": // its END is named
+				line += len(lines) - 2
+			case "DER":
+				line += strings.Count(bad[:strings.IndexByte(bad, 0)], "\n")
+			}
 			got := Warnings(good + bad + after)
-			if len(got) != 1 || !strings.Contains(got[0], fmt.Sprintf("at line %d ", len(lines)+1)) {
-				t.Errorf("%s: got %q, want one warning of line %d", name, got, len(lines)+1)
+			if len(got) != 1 || !strings.Contains(got[0], fmt.Sprintf("at line %d ", line)) {
+				t.Errorf("%s: got %q, want one warning of line %d", name, got, line)
 			}
 		}
 	}
