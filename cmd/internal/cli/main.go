@@ -38,7 +38,7 @@ func Main() int {
 // execute is the whole program: it parses the arguments, runs the command, prints the
 // error if there is one, and returns the exit status.
 func execute(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	root := newRootFor(args)
+	root := newRoot()
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)

@@ -35,26 +35,6 @@ type global struct {
 // newRoot returns the root command with all subcommands.
 func newRoot() *cobra.Command {
 	g := &global{}
-	commands := []*cobra.Command{
-		newAcquire(g), newRenew(g), newRelease(g), newGet(g), newLs(g), newWatch(g), newHistory(g), newAsk(g), newStatus(g),
-		newMembers(g), newTrace(), newBench(g), newAdmin(g), newSnapshot(), newTenant(), newFence(), newVersion(g),
-	}
-	return newRootWith(g, append(commands, linuxOnly(g)...)...)
-}
-
-// newRootFor returns a root command that treats args as newRoot's does. The processes of "raftlock run"
-// get only their own subcommand, which saves a short job about 5% of its CPU time.
-func newRootFor(args []string) *cobra.Command {
-	if len(args) > 0 {
-		g := &global{}
-		if cmd := newRunProcess(g, args[0]); cmd != nil {
-			return newRootWith(g, cmd)
-		}
-	}
-	return newRoot()
-}
-
-func newRootWith(g *global, commands ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
 		Use:     "raftlock",
 		Version: versionText(),
@@ -73,7 +53,11 @@ func newRootWith(g *global, commands ...*cobra.Command) *cobra.Command {
 	root.SetHelpTemplate(helpTemplate())
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetHelpCommand(newHelp())
-	root.AddCommand(commands...)
+	root.AddCommand(
+		newAcquire(g), newRenew(g), newRelease(g), newGet(g), newLs(g), newWatch(g), newHistory(g), newAsk(g), newStatus(g),
+		newMembers(g), newTrace(), newBench(g), newAdmin(g), newSnapshot(), newTenant(), newFence(), newVersion(g),
+	)
+	root.AddCommand(linuxOnly(g)...)
 	groupCommands(root)
 	completeFlags(root)
 	return root

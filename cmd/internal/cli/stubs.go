@@ -19,9 +19,6 @@ func stubs() []*cobra.Command {
 	}
 }
 
-// newRunProcess returns nil, so that all commands are built. Only Linux runs jobs in production.
-func newRunProcess(*global, string) *cobra.Command { return nil }
-
 // stub returns a command that fails, and says what to do instead.
 func stub(name, short, instead string) *cobra.Command {
 	return &cobra.Command{
