@@ -8,8 +8,10 @@ import (
 	"log/slog"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -47,11 +49,15 @@ func mlockProgram() (size uintptr, err error) {
 	if limit < mlockCgroupMin {
 		return 0, fmt.Errorf("the cgroup's memory limit is %d MiB: raise it to %d MiB", limit>>20, mlockCgroupMin>>20)
 	}
-	maps, err := os.ReadFile("/proc/self/maps")
+	self, err := procfs.Self()
 	if err != nil {
 		return 0, err
 	}
-	program := mappingsOfFileAt(string(maps), reflect.ValueOf(mlockProgram).Pointer())
+	maps, err := self.ProcMaps()
+	if err != nil {
+		return 0, err
+	}
+	program := mappingsOfFileAt(maps, reflect.ValueOf(mlockProgram).Pointer())
 	if len(program) == 0 {
 		return 0, errors.New("/proc/self/maps does not show the program's file")
 	}
@@ -99,29 +105,19 @@ func mayExceedLimit() bool {
 // mapping is a range of this process's addresses.
 type mapping struct{ start, size uintptr }
 
-// mappingsOfFileAt returns all mappings of the file that is mapped at an address, from the text of /proc/self/maps.
-// It compares devices and inodes, because the file's name changes when an upgrade replaces it.
-func mappingsOfFileAt(maps string, address uintptr) []mapping {
-	type file struct {
-		device string
-		inode  uint64
+// mappingsOfFileAt returns all mappings of the file that is mapped at an address. It compares devices and
+// inodes, because the file's name changes when an upgrade replaces it.
+func mappingsOfFileAt(maps []*procfs.ProcMap, address uintptr) (found []mapping) {
+	i := slices.IndexFunc(maps, func(m *procfs.ProcMap) bool { return m.StartAddr <= address && address < m.EndAddr })
+	if i < 0 || maps[i].Inode == 0 {
+		return nil
 	}
-	var wanted file
-	byFile := map[file][]mapping{}
-	for line := range strings.Lines(maps) {
-		var start, end uintptr
-		var mode, offset string
-		var f file
-		_, err := fmt.Sscanf(line, "%x-%x %s %s %s %d", &start, &end, &mode, &offset, &f.device, &f.inode)
-		if err != nil || f.inode == 0 {
-			continue
-		}
-		byFile[f] = append(byFile[f], mapping{start, end - start})
-		if start <= address && address < end {
-			wanted = f
+	for _, m := range maps {
+		if m.Dev == maps[i].Dev && m.Inode == maps[i].Inode {
+			found = append(found, mapping{m.StartAddr, m.EndAddr - m.StartAddr})
 		}
 	}
-	return byFile[wanted]
+	return found
 }
 
 // mlockAll locks all of the mappings, or none. A part of the program would cost memory, and prevent no pause.

@@ -17,20 +17,21 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func TestOnlyTheProgramsFileIsLocked(t *testing.T) {
-	const maps = `00400000-01165000 r-xp 00000000 fe:00 77    /usr/bin/a program (deleted)
-01170000-021b3000 r--p 00d65000 fe:00 77    /usr/bin/a program (deleted)
-021b3000-0223d000 rw-p 01db3000 fe:00 77    /usr/bin/a program (deleted)
-0223d000-04286000 rw-p 00000000 00:00 0
-70000000-70400000 rw-p 00000000 00:00 0     [anon: Go: heap]
-71000000-71008000 r--s 00000000 fe:01 77    /var/lib/raftlock/raft/raft.db
-72000000-72008000 r--p 00000000 fe:00 78    /usr/bin/a program
-`
+	maps := []*procfs.ProcMap{
+		{StartAddr: 0x400000, EndAddr: 0x1165000, Dev: 1, Inode: 77, Pathname: "/usr/bin/program (deleted)"},
+		{StartAddr: 0x1170000, EndAddr: 0x21b3000, Dev: 1, Inode: 77, Pathname: "/usr/bin/program (deleted)"},
+		{StartAddr: 0x21b3000, EndAddr: 0x223d000, Dev: 1, Inode: 77, Pathname: "/usr/bin/program (deleted)"},
+		{StartAddr: 0x70000000, EndAddr: 0x70400000, Pathname: "[anon: Go: heap]"},
+		{StartAddr: 0x71000000, EndAddr: 0x71008000, Dev: 2, Inode: 77, Pathname: "/var/lib/raftlock/raft/raft.db"},
+		{StartAddr: 0x72000000, EndAddr: 0x72008000, Dev: 1, Inode: 78, Pathname: "/usr/bin/program"},
+	}
 	want := []mapping{{0x400000, 0xd65000}, {0x1170000, 0x1043000}, {0x21b3000, 0x8a000}}
 	if got := mappingsOfFileAt(maps, 0x500000); !slices.Equal(got, want) {
 		t.Errorf("the program is at %x, want %x", got, want)
