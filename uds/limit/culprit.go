@@ -2,6 +2,7 @@ package limit
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,8 +14,8 @@ const (
 	refusalLineEvery = time.Minute
 	// censusLasts is how long requests are counted by program after a refusal.
 	censusLasts = time.Second
-	// programsMax limits the programs that a census counts at a time.
-	programsMax = 16
+	// processesMax limits the processes that a census tells apart. Later ones count only for the total.
+	processesMax = 1024
 )
 
 // process is the sender of a request. Its command is empty, and its pid 0, if they are unknown.
@@ -28,52 +29,27 @@ type process struct {
 type census struct {
 	bucket   *rate.Limiter // the one that refused; requests and renewals do not use up each other's
 	requests int
-	programs []program
+	of       map[process]int
 }
 
-// program has the requests of one program in a census.
-type program struct {
-	// The pid is that of the process with most of the requests, if there is one, and lead is its
-	// lead over the others (the majority vote of Boyer and Moore).
-	process
-	lead int
-	// requests were counted, and up to missed more came before the program had its place.
-	requests, missed int
-}
-
-func (p program) atMost() int { return p.requests + p.missed }
-
-// count counts one request. If all places are taken, a new program replaces the one with the fewest requests,
-// and inherits that number as missed. So a program with over a sixteenth of all requests always has a place in
-// the end (the algorithm Space-Saving).
+// count counts one request.
 func (c *census) count(from process) {
 	c.requests++
-	i := slices.IndexFunc(c.programs, func(p program) bool { return p.command == from.command })
-	if i < 0 {
-		i = c.makePlace(from)
-	}
-	p := &c.programs[i]
-	p.requests++
-	switch {
-	case p.lead == 0:
-		p.pid, p.lead = from.pid, 1
-	case p.pid == from.pid:
-		p.lead++
-	default:
-		p.lead--
+	if c.of[from] > 0 || len(c.of) < processesMax {
+		c.of[from]++
 	}
 }
 
-// makePlace adds a program without requests, and returns its index.
-func (c *census) makePlace(from process) int {
-	if len(c.programs) < programsMax {
-		c.programs = append(c.programs, program{process: from})
-		return len(c.programs) - 1
+// busiest returns the busiest process of the program with the most requests, and that program's requests.
+func (c *census) busiest() (process, int) {
+	ofProgram := map[string]int{}
+	for p, n := range c.of {
+		ofProgram[p.command] += n
 	}
-	fewest := slices.MinFunc(c.programs, func(a, b program) int { return cmp.Compare(a.atMost(), b.atMost()) })
-	i := slices.Index(c.programs, fewest)
-	c.programs[i] = program{process: from, missed: fewest.atMost()}
-	return i
+	top := slices.MaxFunc(slices.Collect(maps.Keys(c.of)), func(a, b process) int {
+		return cmp.Or(cmp.Compare(ofProgram[a.command], ofProgram[b.command]), cmp.Compare(c.of[a], c.of[b]))
+	})
+	return top, ofProgram[top.command]
 }
 
 // attrs returns the result as attributes of a log line. It names no program if no request was counted.
@@ -82,12 +58,12 @@ func (c *census) attrs() []any {
 	if c.requests == 0 {
 		return attrs
 	}
-	top := slices.MaxFunc(c.programs, func(a, b program) int { return cmp.Compare(a.requests, b.requests) })
+	top, requests := c.busiest()
 	attrs = append(attrs, "busiest_command", cmp.Or(top.command, "unknown"))
 	if top.pid != 0 {
 		attrs = append(attrs, "busiest_pid", top.pid)
 	}
-	return append(attrs, "busiest_requests", top.requests)
+	return append(attrs, "busiest_requests", requests)
 }
 
 // count adds a request for a bucket to the identity's census, if one is under way. The caller holds Limiter.mu.
@@ -103,7 +79,7 @@ func (l *Limiter) noteRefusal(n *counts, bucket *rate.Limiter, refused process) 
 	if l.c.Log == nil || n.census != nil || time.Since(n.loggedAt) < refusalLineEvery-censusLasts {
 		return
 	}
-	n.census = &census{bucket: bucket}
+	n.census = &census{bucket: bucket, of: map[process]int{}}
 	time.AfterFunc(censusLasts, func() {
 		l.mu.Lock()
 		ended := n.census

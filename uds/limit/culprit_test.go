@@ -46,12 +46,12 @@ func (l *Limiter) send(n int, identity, command string, pid int32) {
 	}
 }
 
-// counted returns how many programs are counted for an identity.
+// counted returns how many processes are counted for an identity.
 func (l *Limiter) counted(identity string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c := l.of[identity].census; c != nil {
-		return len(c.programs)
+		return len(c.of)
 	}
 	return 0
 }
@@ -117,19 +117,18 @@ func TestOtherLimitsLeaveNoLine(t *testing.T) {
 	})
 }
 
-func TestBusiestIsFoundAmongManyPrograms(t *testing.T) {
+func TestBusiestIsFoundAmongManyProcesses(t *testing.T) {
 	withLog(t, func(t *testing.T, l *Limiter, log lines) {
 		l.send(2, "a", "curl", 5)
-		for i := range 100 {
-			l.send(2, "a", fmt.Sprint("early", i), 6)
+		for i := range 2000 {
+			l.send(1, "a", fmt.Sprint("other", i), 6)
+			if i >= 1000 {
+				l.send(1, "a", "busy", 7)
+			}
 		}
-		for i := range 100 {
-			l.send(1, "a", "busy", 7)
-			l.send(2, "a", fmt.Sprint("late", i), 8)
+		if n := l.counted("a"); n != 1024 {
+			t.Errorf("%d processes are counted, want 1024", n)
 		}
-		if n := l.counted("a"); n != 16 {
-			t.Errorf("%d programs are counted, want 16", n)
-		}
-		log.want(t, refusedCurl+"500 busiest_command=busy busiest_pid=7 busiest_requests=100")
+		log.want(t, refusedCurl+"3000 busiest_command=busy busiest_pid=7 busiest_requests=1000")
 	})
 }
