@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -53,7 +54,7 @@ func (s *exchanger) syncAtStart(ctx context.Context, random *rand.Rand) {
 	for ctx.Err() == nil {
 		s.await(ctx, func(v *view) bool { return v.others > 0 })
 		for _, pause := range exchangePauses {
-			if !sleep(ctx, jitter(random, pause)) {
+			if !sleep.For(ctx, jitter(random, pause)) {
 				return
 			}
 			_ = s.exchange(random) // the next one makes up for it
@@ -87,7 +88,7 @@ func (s *exchanger) catchUp(ctx context.Context, random *rand.Rand) {
 
 // probesFailDuring waits for d, and reports whether a probe has failed meanwhile.
 func (s *exchanger) probesFailDuring(ctx context.Context, d time.Duration) (failed bool) {
-	for ; d > 0 && sleep(ctx, min(d, probeInterval)); d -= probeInterval {
+	for ; d > 0 && sleep.For(ctx, min(d, probeInterval)); d -= probeInterval {
 		failed = failed || s.pool.probesFail()
 	}
 	return failed
@@ -122,16 +123,6 @@ func (s *exchanger) await(ctx context.Context, ok func(*view) bool) {
 		case <-ctx.Done():
 			return
 		}
-	}
-}
-
-// sleep waits for d. It returns false if ctx ended before that.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/shortage"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -67,7 +68,7 @@ func (j *joiner) run(ctx context.Context) {
 	for place, i := range seeds.Perm(len(j.pool.targets)) {
 		seed, t := seeds.Uint64(), j.pool.targets[i]
 		work.Go(func() {
-			sleep(ctx, time.Duration(place)*headStart)
+			sleep.For(ctx, time.Duration(place)*headStart)
 			j.follow(ctx, t, rand.New(rand.NewPCG(seed, 0)))
 		})
 		work.Go(func() { j.takeTurns(ctx, t, rand.New(rand.NewPCG(seed, 1))) })
@@ -112,7 +113,7 @@ func (j *joiner) follow(ctx context.Context, t target, random *rand.Rand) {
 		if lost = j.waitForLoss(ctx, jitter(random, wait), l); lost {
 			// Rate-limit joins in case members keep flapping.
 			pause = 0
-			sleep(ctx, jitter(random, cfg.JoinRetryMin))
+			sleep.For(ctx, jitter(random, cfg.JoinRetryMin))
 		}
 	}
 }
@@ -184,7 +185,7 @@ func (j *joiner) joinMissing(ctx context.Context, t target, missing []netip.Addr
 // join joins one address of t, and records whether it is foreign.
 func (j *joiner) join(ctx context.Context, t target, at netip.AddrPort) error {
 	failed := j.dial(at.String())
-	if j.pool.isForeign(failed) && !j.knowsForeignTarget(at) && sleep(ctx, askAgainAfter) {
+	if j.pool.isForeign(failed) && !j.knowsForeignTarget(at) && sleep.For(ctx, askAgainAfter) {
 		failed = j.dial(at.String())
 	}
 	j.mu.Lock()

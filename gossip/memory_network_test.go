@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 // memoryNetwork connects real pools on virtual time. It has no delay, and loses packets only at a cut or a full buffer.
@@ -104,7 +106,7 @@ type pipeDialler struct {
 func (d pipeDialler) Dial(ctx context.Context, address string, _ func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
 	to := d.from.reach(address)
 	if to == nil {
-		sleep(ctx, connectTimeout)
+		sleep.For(ctx, connectTimeout)
 		return nil, os.ErrDeadlineExceeded
 	}
 	near, far := net.Pipe()

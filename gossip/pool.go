@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/serf/serf"
 
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -322,7 +323,7 @@ func (p *Pool) watchMembers(ctx context.Context, s *serf.Serf) {
 	for {
 		members := s.Members()
 		p.updateView(members, unreadable)
-		sleep(ctx, min(time.Duration(len(members))*pauseShare, pauseMax))
+		sleep.For(ctx, min(time.Duration(len(members))*pauseShare, pauseMax))
 		select {
 		case <-p.membersChanged:
 		case <-ctx.Done():

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/serf/serf"
 
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -94,7 +95,7 @@ func (c *crowd) start(ctx context.Context, t *testing.T, work *sync.WaitGroup, t
 	j, delay := newJoiner(pool, c.dial), c.upTo(30*time.Second)
 	j.untried++ // a report would replace the view with one of Serf's members
 	work.Go(func() {
-		sleep(ctx, delay)
+		sleep.For(ctx, delay)
 		j.run(ctx)
 	})
 	c.agents = append(c.agents, a)

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
@@ -332,7 +333,7 @@ func TestLateConnectionIsUsedAgain(t *testing.T) {
 			return &linkpb.Answer{}, nil
 		}})()
 		c := NewClient(func(ctx context.Context, addr string) (net.Conn, error) {
-			wait(ctx, 3*trip)
+			sleep.For(ctx, 3*trip)
 			return n.dial(ctx, addr)
 		})
 		defer c.Close()

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 func TestConnectsGetMoreTimeAfterATimeout(t *testing.T) {
@@ -13,7 +15,7 @@ func TestConnectsGetMoreTimeAfterATimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		needs := make(chan time.Duration, 2)
 		dial := WithConnectTimeout(func(ctx context.Context, _ string) (net.Conn, error) {
-			if !wait(ctx, <-needs) {
+			if !sleep.For(ctx, <-needs) {
 				return nil, ctx.Err()
 			}
 			conn, _ := net.Pipe()

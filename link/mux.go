@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/internal/undecided"
 )
 
@@ -183,19 +184,9 @@ func accept(ctx context.Context, listener net.Listener) (net.Conn, error) {
 		conn, err := listener.Accept()
 		var timeout net.Error
 		temporary := errors.As(err, &timeout) && timeout.Timeout() || isTemporary(err)
-		if !temporary || !wait(ctx, pause) {
+		if !temporary || !sleep.For(ctx, pause) {
 			return conn, err
 		}
-	}
-}
-
-// wait waits for d. It returns false if ctx ends before that.
-func wait(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

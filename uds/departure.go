@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 const (
@@ -185,7 +187,7 @@ func (a *arrivals) markBacklog(position uint64) {
 
 // markIdle keeps all bounds recent until ctx ends.
 func (s *Server) markIdle(ctx context.Context) {
-	for s.config.Position != nil && wait(ctx, markInterval) {
+	for s.config.Position != nil && sleep.For(ctx, markInterval) {
 		s.arrivals.mark()
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/reflection"
 
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/internal/undecided"
 )
 
@@ -319,7 +320,7 @@ func (s *Server) accept(ctx context.Context, serve func(n net.Conn, after uint64
 			// Retry after a pause: connections that end meanwhile free descriptors and memory.
 			err = s.connections.shortage(err)
 			s.logNotServed(err)
-			if !reserve.refuseNext(s.listener, err, s.config.Refused) && !wait(ctx, acceptPause) {
+			if !reserve.refuseNext(s.listener, err, s.config.Refused) && !sleep.For(ctx, acceptPause) {
 				return nil
 			}
 			continue
@@ -413,14 +414,4 @@ func (s *Server) logNotServed(err error) {
 func outOfResources(err error) bool {
 	return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOBUFS) ||
 		errors.Is(err, unix.ENOMEM) || errors.Is(err, unix.ECONNABORTED)
-}
-
-// wait waits for d. It reports false if ctx ended first.
-func wait(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

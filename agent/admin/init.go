@@ -13,6 +13,7 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/local/service"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -90,10 +91,8 @@ func refusal(text string) error {
 // await reports whether done returns true before ctx ends.
 func await(ctx context.Context, done func() bool) bool {
 	for !done() {
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, leaderPoll) {
 			return false
-		case <-time.After(leaderPoll):
 		}
 	}
 	return true

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 const (
@@ -50,7 +52,7 @@ func (p Program) arrive(ctx context.Context, a *applications, q Request) (s Samp
 		for n := 0; time.Now().Before(end); n++ {
 			took, _ := takeAndRelease(ctx, ctx, quiet, fmt.Sprint(prefix, "quiet/", n))
 			s.Quiet = max(s.Quiet, took)
-			wait(ctx, probeEvery)
+			sleep.For(ctx, probeEvery)
 		}
 	})
 	s.Ops, s.Elapsed = a.offer(ctx, q, prefix), q.Duration

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 const (
@@ -96,14 +98,14 @@ func (l load) run(ctx context.Context) (Sample, error) {
 			}
 		})
 	}
-	wait(ctx, l.Duration/warmShare)
+	sleep.For(ctx, l.Duration/warmShare)
 	before, err := l.usage()
 	if err != nil {
 		return Sample{}, err
 	}
 	t.isCounting.Store(true)
 	begin := time.Now()
-	wait(ctx, l.Duration)
+	sleep.For(ctx, l.Duration)
 	t.isCounting.Store(false)
 	elapsed := time.Since(begin)
 	s, err := l.usage()
@@ -148,7 +150,7 @@ func (l load) work(ctx context.Context, w int, t *results) error {
 			grants = append(grants, began.Add(d))
 		}
 		if isRepeating = err != nil && l.Persistent; isRepeating {
-			wait(ctx, retryPause)
+			sleep.For(ctx, retryPause)
 			continue
 		}
 		if err != nil {
@@ -169,14 +171,6 @@ func (l load) usage() (s Sample, err error) {
 		s.Clients, err = CPUTime(os.Getpid())
 	}
 	return s, err
-}
-
-// wait waits for d, or until ctx ends.
-func wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }
 
 // quantile returns a percentile of sorted durations (nearest rank), or 0 if there are

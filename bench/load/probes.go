@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 // probeEvery is how often a worker of Probes asks for another lock.
@@ -56,7 +58,7 @@ func (a *applications) probeUntil(ctx context.Context, worker int, end time.Time
 				finish()
 			}
 		})
-		wait(ctx, probeEvery)
+		sleep.For(ctx, probeEvery)
 	}
 	asking.Wait()
 	return grants

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/bench/load"
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 // failoverClients is how many applications work while the leader stops.
@@ -28,7 +29,7 @@ func (c *cluster) stopLeader(ctx context.Context, signal syscall.Signal, duratio
 		Run: load.Acquires, Servers: c.addresses(notAtLeader, leader.server),
 		Workers: failoverClients, Share: 1, Persistent: true, Duration: 2 * duration,
 	})
-	wait(ctx, duration)
+	sleep.For(ctx, duration)
 	signalled := time.Now()
 	if err := leader.stop(signal); err != nil {
 		return load.Sample{}, err
@@ -55,7 +56,7 @@ func (c *cluster) loseLeader(ctx context.Context, signal syscall.Signal, duratio
 	}
 	others := slices.DeleteFunc(c.addresses(everywhere, nil), func(address string) bool { return address == leader.address })
 	measured := c.askLater(ctx, load.Request{Run: load.Probes, Servers: others, Workers: failoverClients, Share: 1, Duration: 2 * duration})
-	wait(ctx, duration)
+	sleep.For(ctx, duration)
 	signalled := time.Now()
 	err = leader.cmd.Process.Signal(signal)
 	m := <-measured
@@ -92,7 +93,7 @@ func (c *cluster) killHolder(ctx context.Context, duration time.Duration) (load.
 		return load.Sample{}, err
 	}
 	waited := c.askLater(ctx, load.Request{Run: load.Wait, Servers: c.addresses(atForwarder, leader.server)})
-	wait(ctx, duration)
+	sleep.For(ctx, duration)
 	select {
 	case m := <-waited:
 		return m.Sample, cmp.Or(m.err, errors.New("two processes had the same lock"))

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftlock/raftlock/bench/load"
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 // options has the values of the flags.
@@ -226,7 +227,7 @@ func run(ctx context.Context, opt options, out io.Writer) (err error) {
 		return err
 	}
 	// New agents still agree on the cluster's version, which decides how they write their log.
-	wait(ctx, 2*opt.duration)
+	sleep.For(ctx, 2*opt.duration)
 	if opt.overload != "" {
 		return measureOverload(ctx, clusters, opt, out)
 	}

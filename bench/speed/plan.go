@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/bench/load"
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 const (
@@ -146,15 +147,7 @@ func repeatIfLeaderChanged(ctx context.Context, out io.Writer, measure func() (l
 			return s, err
 		}
 		_, _ = fmt.Fprintf(out, " (%v: measured again)", err)
-		wait(ctx, time.Second)
+		sleep.For(ctx, time.Second)
 	}
 	return s, err
-}
-
-// wait waits for d, or until ctx ends.
-func wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 const (
@@ -49,7 +51,7 @@ func fullPool(t *trial) {
 	}
 	t.await(noDuty, "a wait that has timed out stays in the queue", func() bool { return t.info(taken).Waiters == 0 })
 
-	sleep(t.ctx, time.Until(renewed))
+	sleep.For(t.ctx, time.Until(renewed))
 	if !t.valid(t.name) {
 		t.fail(dutyPing, "the client lost a lock while the pool was full")
 	}
@@ -78,7 +80,7 @@ func (t *trial) wantQuiet(doing string) {
 	var used, total time.Duration
 	for end := time.Now().Add(patience); total < warmUpCPU && time.Now().Before(end); total += used {
 		before := t.cpuTime()
-		sleep(t.ctx, quietWindow)
+		sleep.For(t.ctx, quietWindow)
 		if used = t.cpuTime() - before; used <= quietCPU {
 			return
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
@@ -41,21 +42,11 @@ func (c *cluster) roles(ctx context.Context) (leader, follower *agent, err error
 // poll calls done until it returns true. It returns false if ctx ends first.
 func poll(ctx context.Context, done func() bool) bool {
 	for !done() {
-		if !sleep(ctx, 50*time.Millisecond) {
+		if !sleep.For(ctx, 50*time.Millisecond) {
 			return false
 		}
 	}
 	return true
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // tailLines is how much of a log or a conversation a failure shows.

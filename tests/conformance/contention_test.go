@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -79,7 +80,7 @@ func TestContention(t *testing.T) {
 	allWork()
 	kills := 0
 	for end := time.Now().Add(*contendFor); kills < 3 || time.Now().Before(end); kills++ {
-		sleep(ctx, time.Second)
+		sleep.For(ctx, time.Second)
 		leader, _, err := c.roles(ctx)
 		if err != nil {
 			t.Fatal(err)
@@ -98,7 +99,7 @@ func TestContention(t *testing.T) {
 			down = shortTTL * 3 / 2 // the holder loses the lock to another worker
 		}
 		victim.Kill()
-		sleep(ctx, down)
+		sleep.For(ctx, down)
 		if err := victim.Start(ctx); err != nil {
 			t.Fatal(err)
 		}
@@ -125,7 +126,7 @@ func TestContention(t *testing.T) {
 
 // run starts a new driver whenever a call fails, as it does after the session has ended.
 func (w *worker) run(ctx context.Context, dir string) {
-	for sleep(ctx, 100*time.Millisecond) {
+	for sleep.For(ctx, 100*time.Millisecond) {
 		d, err := startDriver(w.command, dir)
 		if err != nil {
 			w.err = err
@@ -158,7 +159,7 @@ func (w *worker) holdOnce(ctx context.Context, d *driver) error {
 		close(v.done)
 	}
 	for done := false; !done && !h.lost; {
-		sleep(ctx, 5*time.Millisecond)
+		sleep.For(ctx, 5*time.Millisecond)
 		asked := time.Now()
 		if _, err := d.ask(ctx, "valid", "check", "contended"); err == nil {
 			h.to = asked

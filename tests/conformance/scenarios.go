@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 // A duty is numbered as in docs/protocol.md.
@@ -97,7 +99,7 @@ func pings(t *trial) {
 	t.answer(noDuty, "the client opened no session", "ok")
 	t.lock(t.name, 0)
 	before := len(t.proxy.seen("ping"))
-	sleep(t.ctx, t.ttl*4/3)
+	sleep.For(t.ctx, t.ttl*4/3)
 	if n := len(t.proxy.seen("ping")) - before; n < 8 { // of 12, so that timers may be late
 		t.fail(dutyPing, "the client sent %d pings in %v, want one every %v", n, t.ttl*4/3, (t.ttl / 9).Round(time.Millisecond))
 	}
@@ -138,13 +140,13 @@ func lateRenewal(t *trial) {
 	// The hello was read after it was sent, so this is not before the client's deadline.
 	hello := t.proxy.seen("hello")[0]
 	deadline := hello.read.Add(time.Duration((until - hello.Now) * float64(time.Millisecond)))
-	sleep(t.ctx, min(t.ttl, time.Until(deadline)-t.ttl/9))
+	sleep.For(t.ctx, min(t.ttl, time.Until(deadline)-t.ttl/9))
 	t.driver.Signal(syscall.SIGSTOP)
-	sleep(t.ctx, min(t.ttl, time.Until(deadline)+t.ttl/50))
+	sleep.For(t.ctx, min(t.ttl, time.Until(deadline)+t.ttl/50))
 	deliver()
-	sleep(t.ctx, t.ttl/50)
+	sleep.For(t.ctx, t.ttl/50)
 	t.driver.Signal(syscall.SIGCONT)
-	sleep(t.ctx, t.ttl/9)
+	sleep.For(t.ctx, t.ttl/9)
 	t.wantLost(t.valid(t.name), dutyLost, "although its deadline passed before the next valid came")
 	t.message(dutyLost, "the client does not unlock a lock whose deadline has passed", "unlock")
 }
@@ -155,7 +157,7 @@ func lateGrant(t *trial) {
 	deliver := t.proxy.stall("held")
 	t.startLock(t.name, 0)
 	late := t.message(noDuty, "the client did not get a free lock", "held")
-	sleep(t.ctx, t.ttl)
+	sleep.For(t.ctx, t.ttl)
 	deliver()
 	answer := t.answer(dutyLost, "the client does not ask again after a late grant", "held")
 	// On a new connection, the same grant may have come in time.
@@ -229,7 +231,7 @@ func abandonedWait(t *trial) {
 	t.message(noDuty, "the client did not get a free lock", "held")
 	t.message(dutyToken, "the client does not unlock a wait that has timed out", "unlock")
 	deliver()
-	sleep(t.ctx, time.Second) // the client reads held, and nothing shows that
+	sleep.For(t.ctx, time.Second) // the client reads held, and nothing shows that
 	listed := t.reconnect().Locks[0]
 	if listed.Token != 0 || t.message(dutyResume, "the client does not repeat an unlock after a break", "unlock").Token != 0 {
 		t.fail(dutyToken, "the client sends a token that the application never got, so an unused lock is kept for its minimum time")
@@ -289,7 +291,7 @@ func closeSession(t *trial) {
 	t.driver.send("close")
 	t.driver.send("check", t.name)
 	t.message(noDuty, "the client does not send close", "close")
-	sleep(t.ctx, time.Second) // only a client that waits for bye has not answered by now
+	sleep.For(t.ctx, time.Second) // only a client that waits for bye has not answered by now
 	deliver()
 	t.answer(noDuty, "close failed", "ok")
 	t.wantLost(t.checked(), dutyHangUp, "after it has sent close")
@@ -323,7 +325,7 @@ func outage(t *trial, victim *agent) {
 	token := t.lock(t.name, 0)
 	other := t.waitBehindRival(t.name + "-other")
 	victim.Kill()
-	sleep(t.ctx, time.Second) // the client finds no agent, or no leader
+	sleep.For(t.ctx, time.Second) // the client finds no agent, or no leader
 	t.must(victim.Start(t.ctx))
 	t.call(other.Unlock)
 	t.answer(dutyResume, "a wait did not survive", "held")

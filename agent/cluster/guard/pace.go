@@ -7,6 +7,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 const (
@@ -41,14 +42,5 @@ func (p pace) spend(units int) time.Duration {
 // await takes units, and waits until the debt is paid. It returns false if ctx has ended.
 func (p pace) await(ctx context.Context, units int) bool {
 	wait := p.spend(units)
-	return wait == 0 || sleep(ctx, wait+paceStep-(p.clock()+wait)%paceStep)
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return wait == 0 || sleep.For(ctx, wait+paceStep-(p.clock()+wait)%paceStep)
 }

@@ -2,6 +2,7 @@ package guard
 
 import (
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -98,7 +99,7 @@ func (s *Sidecar) list(q *linkpb.Query) {
 	start := cfg.Clock()
 	s.answer(cfg.ReadConfirmed(q))
 	// Not s.ctx: a new link must not shorten the rest.
-	sleep(s.guard.ctx, listRest*(cfg.Clock()-start))
+	sleep.For(s.guard.ctx, listRest*(cfg.Clock()-start))
 	s.pace.await(s.guard.ctx, 0) // so commands wait for the bytes of one list at most
 }
 

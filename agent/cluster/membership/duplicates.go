@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
@@ -158,10 +159,8 @@ func (d *Duplicates) AwaitNone(ctx context.Context, members []Member) error {
 		if !d.keepsWaiting(d.Look(ctx, members)) {
 			return ctx.Err()
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, duplicateInterval) {
 			return ctx.Err()
-		case <-time.After(duplicateInterval):
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/internal/storage"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -160,10 +161,7 @@ func (p *Peers) Remember(ctx context.Context) error {
 		if !p.unread {
 			p.save(p.choose(ctx))
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(saveInterval):
-		}
+		sleep.For(ctx, saveInterval)
 		select {
 		case <-ctx.Done():
 		case <-changed:
@@ -319,10 +317,8 @@ func (p *Peers) join(ctx context.Context, r remembered, joining *atomic.Bool) bo
 		return false
 	}
 	if joining.Swap(true) {
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, firstJoinTime) {
 			return false
-		case <-time.After(firstJoinTime):
 		}
 	}
 	if p.showsAlive(r) {

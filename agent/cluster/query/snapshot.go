@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -110,10 +111,8 @@ func viewAt(ctx context.Context, replica *consensus.Node, index uint64) (*fsm.Vi
 		if view := replica.StaleView(); view.Index() >= index {
 			return view, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, catchUpPause) {
 			return nil, context.Cause(ctx)
-		case <-time.After(catchUpPause):
 		}
 	}
 }

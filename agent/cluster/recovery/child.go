@@ -10,6 +10,7 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -77,10 +78,8 @@ func (r *Recovery) awaitLastLease(ctx context.Context) error {
 		return nil
 	}
 	r.cfg.Log.Info("waiting for the old cluster's leases to expire before starting Raft", "left", wait)
-	select {
-	case <-ctx.Done():
+	if !sleep.For(ctx, wait) {
 		return ctx.Err()
-	case <-time.After(wait):
 	}
 	return r.update(func(rec *record) error { rec.Wait = 0; return nil })
 }

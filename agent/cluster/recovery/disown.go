@@ -9,6 +9,7 @@ import (
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -130,10 +131,8 @@ func (r *Recovery) awaitChildren(ctx context.Context, now bool) (*Disowning, err
 		case now || asked-since >= d.LeaseLeft:
 			return d, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, watchInterval) {
 			return nil, ctx.Err()
-		case <-time.After(watchInterval):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -128,7 +129,7 @@ func (s *Server) hasEnded(ctx context.Context, leader, address string, term uint
 			t := r.GetTerm()
 			return r.ServerId == leader && (!t.GetMember() || t.Term == term && t.LeaderId != leader)
 		}
-		if !sleep(ctx, lostPause) {
+		if !sleep.For(ctx, lostPause) {
 			return false
 		}
 	}

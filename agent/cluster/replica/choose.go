@@ -12,6 +12,7 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/cluster/succession"
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -88,7 +89,7 @@ func (s *Server) check(ctx context.Context, check succession.Check, v succession
 	blocked := make(chan bool)
 	go func() { blocked <- len(s.unreachable(ctx, []consensus.Server{server})) > 0 }()
 	applied := s.appliedAt(ctx, server)
-	for applied < goal && check == succession.HasApplied && sleep(ctx, applyPause) {
+	for applied < goal && check == succession.HasApplied && sleep.For(ctx, applyPause) {
 		applied = s.appliedAt(ctx, server)
 	}
 	v.Answered, v.Lacks, v.Blocked = applied >= goal, behind(index, applied), <-blocked
@@ -109,14 +110,4 @@ func (s *Server) appliedAt(ctx context.Context, m consensus.Server) uint64 {
 		}
 	}
 	return 0
-}
-
-// sleep waits for d. It returns false if ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/succession"
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -53,7 +54,7 @@ func (l *leading) handOver(ctx context.Context, why succession.Reason, voters []
 		if err = l.transfer(ctx, why, to); err == nil {
 			return nil
 		}
-		if why.Retry() != succession.AtOnce || retries == 0 || !sleep(ctx, retryPause) || l.server.leadingNow() != l {
+		if why.Retry() != succession.AtOnce || retries == 0 || !sleep.For(ctx, retryPause) || l.server.leadingNow() != l {
 			return fmt.Errorf("%s did not take over (%w)", to.Name, err)
 		}
 	}

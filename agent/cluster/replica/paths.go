@@ -12,6 +12,7 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/succession"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/internal/shortage"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -76,7 +77,7 @@ func (s *Server) blocked(ctx context.Context, address string) bool {
 			return false
 		}
 		// The dialer has a timeout of its own, which also passes while this process does not run.
-		if !os.IsTimeout(err) || !sleep(ctx, retryPause) {
+		if !os.IsTimeout(err) || !sleep.For(ctx, retryPause) {
 			return true
 		}
 	}
@@ -92,7 +93,7 @@ func withRunningTimeout(ctx context.Context, timeout time.Duration) (context.Con
 	var counting sync.WaitGroup
 	counting.Go(func() {
 		defer cancel()
-		for step := 0; step < timeoutSteps && sleep(ctx, timeout/timeoutSteps); step++ {
+		for step := 0; step < timeoutSteps && sleep.For(ctx, timeout/timeoutSteps); step++ {
 			runtime.Gosched() // a timer's goroutine overtakes those that the network has woken
 		}
 	})

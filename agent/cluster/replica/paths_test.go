@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -92,7 +93,7 @@ func TestPausedProcessBlamesNoFirewall(t *testing.T) {
 			if err := syscall.Kill(os.Getpid(), syscall.SIGSTOP); err != nil {
 				return err
 			}
-			sleep(ctx, 20*time.Millisecond) // the timers that are overdue fire meanwhile
+			sleep.For(ctx, 20*time.Millisecond) // the timers that are overdue fire meanwhile
 			return ctx.Err()
 		}) {
 			t.Error("the path seems blocked")

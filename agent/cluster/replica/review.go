@@ -12,6 +12,7 @@ import (
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/internal/shell"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
@@ -57,7 +58,7 @@ func (s *Server) awaitReports(ctx context.Context, l *leading) {
 	}
 	unreported := func(m *linkpb.RaftServer) bool { return m.Voter && m.Vitals == nil }
 	for range linkSilentAfter / useCheckEvery {
-		if !slices.ContainsFunc(l.members().Servers, unreported) || !sleep(ctx, useCheckEvery) {
+		if !slices.ContainsFunc(l.members().Servers, unreported) || !sleep.For(ctx, useCheckEvery) {
 			return
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 // The leader learns of a broken path between followers only after some seconds. But an operator stops
@@ -28,14 +29,14 @@ func (s *Server) TriesPaths() bool { return s.triesPaths.Load() }
 func (s *Server) tryPaths(ctx context.Context, node *consensus.Node) {
 	defer s.triesPaths.Store(false)
 	for leader, _ := node.LeaderAddr(); leader == "" || len(serversOf(node)) == 0; leader, _ = node.LeaderAddr() {
-		if !sleep(ctx, leaderCheckEvery) {
+		if !sleep.For(ctx, leaderCheckEvery) {
 			return
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, cutOffShowsWithin)
 	defer cancel()
 	for s.cutOff(ctx, node) {
-		if !sleep(ctx, connectPause) {
+		if !sleep.For(ctx, connectPause) {
 			return
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/succession"
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 // A leader must step down if a firewall cuts it off from the agents. Raft may not notice, because
@@ -33,7 +34,7 @@ const (
 func (s *Server) leaveIfUnusable(ctx context.Context, work *leading) {
 	l := work.leadership
 	log := s.cfg.Consensus.Log.With("term", l.Term(), "address", s.cfg.Consensus.Address)
-	for wait := linkWithin; sleep(ctx, wait); {
+	for wait := linkWithin; sleep.For(ctx, wait); {
 		wait = useCheckEvery
 		if !s.history.Allows(succession.Unreachable, s.cfg.Clock()) {
 			continue

@@ -12,6 +12,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -106,9 +107,7 @@ func NewAccounts(cfg AccountsConfig) *Accounts {
 func (a *Accounts) Run(ctx context.Context) error {
 	for {
 		err := a.refresh(ctx)
-		select {
-		case <-time.After(fetchPause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, fetchPause) {
 			return nil
 		}
 		if err == nil {

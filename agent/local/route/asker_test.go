@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -15,7 +16,7 @@ func withAsker(t *testing.T, f func(t *testing.T, a *asker, setTrip func(time.Du
 	synctest.Test(t, func(t *testing.T) {
 		var trip atomic.Int64
 		a := newAsker(func(ctx context.Context, _ string) (*linkpb.Answer, error) {
-			if sleep(ctx, time.Duration(trip.Load())); ctx.Err() != nil {
+			if sleep.For(ctx, time.Duration(trip.Load())); ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
 			return &linkpb.Answer{}, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -79,7 +80,7 @@ func (s *search) awaitDirectPath(ctx context.Context, leader Leader) bool {
 		needed = min(2*s.answersNeeded, directAnswersMax)
 	}
 	for answers := 0; answers < needed; {
-		if sleep(ctx, directEvery); ctx.Err() != nil {
+		if sleep.For(ctx, directEvery); ctx.Err() != nil {
 			return false
 		}
 		answers++

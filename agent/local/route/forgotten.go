@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -30,14 +31,14 @@ const (
 // awaitForgotten returns true as soon as the link's connection is found to be forgotten, and false
 // when ctx ends.
 func (s *search) awaitForgotten(ctx context.Context, conn link.UpConn, out *sender, leader Leader) bool {
-	sleep(ctx, time.Until(s.forgottenAt.Add(forgottenEvery)))
+	sleep.For(ctx, time.Until(s.forgottenAt.Add(forgottenEvery)))
 	for {
 		select {
 		case <-out.suspected:
 		case <-ctx.Done():
 			return false
 		}
-		sleep(ctx, pingAfter-out.silence())
+		sleep.For(ctx, pingAfter-out.silence())
 		// A link that has never worked would not work the next time either.
 		if out.silence() < pingAfter || !s.cfg.Sessions.LeaderAnswered() {
 			continue
@@ -46,7 +47,7 @@ func (s *search) awaitForgotten(ctx context.Context, conn link.UpConn, out *send
 			s.forgottenAt = time.Now()
 			return true
 		}
-		sleep(ctx, pingAfter)
+		sleep.For(ctx, pingAfter)
 	}
 }
 
@@ -63,7 +64,7 @@ func (s *search) answersOnlyElsewhere(ctx context.Context, conn link.UpConn, out
 	})
 	began := time.Now()
 	silentFor := func(d time.Duration) bool {
-		sleep(unanswered, d)
+		sleep.For(unanswered, d)
 		return unanswered.Err() == nil && out.silence() >= time.Since(began)
 	}
 	for tries, wait := 0, pingAfter; silentFor(wait); tries++ {
@@ -82,12 +83,4 @@ func (s *search) answersOnlyElsewhere(ctx context.Context, conn link.UpConn, out
 		wait = s.retryDelay(tries)
 	}
 	return false
-}
-
-// sleep waits for d, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -84,7 +85,7 @@ func (s *servers) login(ctx context.Context, at string, number uint64) (link.UpC
 		takes = link.LoginTimeout
 	}
 	s.Unlock()
-	sleep(ctx, takes)
+	sleep.For(ctx, takes)
 	s.Lock()
 	defer s.Unlock()
 	w := &linkpb.Welcome{ServerId: at, Term: s.term, Tenant: &linkpb.TenantWelcome{}}
@@ -118,7 +119,7 @@ func withSidecar(t *testing.T, join string, s *servers, script func(*testing.T))
 		})
 		go s.router.Run(t.Context())
 		go func() {
-			for ; t.Context().Err() == nil; sleep(t.Context(), 10*time.Millisecond) {
+			for ; t.Context().Err() == nil; sleep.For(t.Context(), 10*time.Millisecond) {
 				s.host.Tick()
 			}
 		}()

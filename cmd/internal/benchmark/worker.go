@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/sleep"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -31,7 +32,7 @@ func (w *worker) work(ctx context.Context) error {
 			return nil
 		case refused(err):
 			w.refused++
-			w.pause(ctx)
+			sleep.For(ctx, refusedPause)
 			continue
 		default:
 			return err
@@ -70,11 +71,4 @@ func (w *worker) releaseLock(ctx context.Context, lock *raftlock.Lock, asked tim
 // refused reports whether the request was refused because of load, and therefore had no effect.
 func refused(err error) bool {
 	return errors.Is(err, raftlock.ErrRateLimited) || errors.Is(err, raftlock.ErrQueueFull) || errors.Is(err, raftlock.ErrLimit)
-}
-
-func (w *worker) pause(ctx context.Context) {
-	select {
-	case <-time.After(refusedPause):
-	case <-ctx.Done():
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/internal/traceparent"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
@@ -51,9 +52,7 @@ func acquireOrWait(
 		if req.Wait = time.Until(until) - repeatPause; req.Wait <= 0 {
 			return raftlock.PlainLock{}, err
 		}
-		select {
-		case <-time.After(repeatPause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, repeatPause) {
 			return raftlock.PlainLock{}, err
 		}
 	}

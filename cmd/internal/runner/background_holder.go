@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/internal/traceparent"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
@@ -102,9 +103,7 @@ func (h BackgroundHolder) release(ctx context.Context, client *raftlock.Client) 
 		if err == nil || isLost(err) {
 			return nil
 		}
-		select {
-		case <-time.After(releasePause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, releasePause) {
 			return err
 		}
 	}
@@ -126,9 +125,7 @@ func isLost(err error) bool {
 func (h BackgroundHolder) renew(ctx context.Context, client *raftlock.Client) (lost bool) {
 	pause := h.untilRenewal(h.Deadline, clock())
 	for {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause) {
 			return false
 		}
 		asking, cancel := context.WithTimeout(ctx, h.TTL/3)

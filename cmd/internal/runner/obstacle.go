@@ -14,6 +14,7 @@ import (
 	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/internal/briefstatus"
 	"github.com/raftlock/raftlock/internal/errortext"
+	"github.com/raftlock/raftlock/internal/sleep"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -79,12 +80,7 @@ func reportHolder(ctx context.Context, to *console.Log, terms Terms, get func(co
 	if to.Terminal {
 		pause = noticeAfter
 	}
-	for {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return
-		}
+	for sleep.For(ctx, pause) {
 		reading, cancel := context.WithTimeout(ctx, time.Second)
 		info, err := get(reading)
 		cancel()
@@ -101,12 +97,7 @@ func reportHolder(ctx context.Context, to *console.Log, terms Terms, get func(co
 // ends.
 func (w Waiting) watchObstacle(ctx context.Context) {
 	seen := false
-	for pause := obstacleAfter; ; {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return
-		}
+	for pause := obstacleAfter; sleep.For(ctx, pause); {
 		what := w.obstacle(ctx)
 		switch {
 		case what == "":

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 // Process is a handle to a process of this host, which need not be a child. It is safe against PID
@@ -74,9 +76,7 @@ func (p *Process) pollStat(ctx context.Context) {
 		if d, _ := parseStat(string(stat[:n])); d.exited || errors.Is(err, unix.ESRCH) {
 			return
 		}
-		select {
-		case <-time.After(statPoll):
-		case <-ctx.Done():
+		if !sleep.For(ctx, statPoll) {
 			return
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"net"
 	"syscall"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 var (
@@ -47,9 +49,7 @@ func (r *run) reach(ctx context.Context) error {
 		if errors.Is(err, errNoAgent) && !time.Now().Before(giveUp) {
 			return err
 		}
-		select {
-		case <-time.After(reachInterval):
-		case <-ctx.Done():
+		if !sleep.For(ctx, reachInterval) {
 			return err
 		}
 	}
