@@ -21,6 +21,9 @@ import (
 	"github.com/raftlock/raftlock/agent/admin"
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
+	"github.com/raftlock/raftlock/agent/daemon/address"
+	"github.com/raftlock/raftlock/agent/daemon/datadir"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	"github.com/raftlock/raftlock/agent/faults"
 	"github.com/raftlock/raftlock/agent/local/service"
 	"github.com/raftlock/raftlock/api/finding"
@@ -42,11 +45,15 @@ import (
 // transferTimeout limits how long a stopping leader tries to hand leadership over.
 const transferTimeout = 2 * time.Second
 
+// ErrStartAgain is returned by Run when this host switches to a recovered cluster. The next start
+// completes the switch.
+var ErrStartAgain = recovery.ErrStartAgain
+
 // Daemon is an agent, with everything that it needs on its host.
 type Daemon struct {
-	opt    Options
+	opt    options.Options
 	log    *slog.Logger
-	data   *dataDir
+	data   *datadir.Dir
 	member bool          // this agent ran Raft before this start
 	stores *hraft.Stores // opened early for a Raft member; nil once the agent owns them
 	kernel *kernel
@@ -72,14 +79,13 @@ type Daemon struct {
 	raftLife context.Context
 	cutRaft  context.CancelFunc
 
-	// follows is the interface or subnet from which opt.Bind was chosen, or "" if the settings have an address.
-	follows string
+	address *address.Follower // has chosen opt.Bind; nil in a tenant's sidecar
 
-	raftStores atomic.Pointer[hraft.Stores] // those that the agent was last given, for dataWatch
+	raftStores atomic.Pointer[hraft.Stores] // those that the agent was last given, for datadir.Watch
 	problems   finding.Board                // those of this host; the agent adds its own
 
-	resolver *resolver       // of a tenant's sidecar; otherwise nil
-	cuttable *faults.Network // the network of a test agent; otherwise nil
+	resolver *address.Resolver // of a tenant's sidecar; otherwise nil
+	cuttable *faults.Network   // the network of a test agent; otherwise nil
 
 	// undo holds the cleanup functions for what Open has opened. They run in reverse order if Open
 	// fails. Run does its own cleanup.
@@ -88,12 +94,12 @@ type Daemon struct {
 
 // Open locks the data directory and opens the ports and sockets. If it fails, it closes them
 // again. It starts nothing: Run must follow.
-func Open(opt Options) (_ *Daemon, err error) {
+func Open(opt options.Options) (_ *Daemon, err error) {
 	if err := opt.Validate(); err != nil {
-		opt.closeActivated()
+		opt.CloseActivated()
 		return nil, err
 	}
-	d := &Daemon{opt: opt, log: opt.Log, undo: []func(){opt.closeActivated}}
+	d := &Daemon{opt: opt, log: opt.Log, undo: []func(){opt.CloseActivated}}
 	d.raftLife, d.cutRaft = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
@@ -101,7 +107,7 @@ func Open(opt Options) (_ *Daemon, err error) {
 		}
 	}()
 	steps := []func() error{d.chooseAddress, d.openTrust, d.openData, d.rememberAddress, d.openPeer, d.openTenantPort, d.openAgent, d.openMember}
-	if opt.Role == RoleTenant {
+	if opt.Role == options.RoleTenant {
 		steps = []func() error{d.openData, d.openTenant}
 	}
 	for _, take := range append(steps, d.openSockets, d.openMetrics, d.openHTTP) {
@@ -119,17 +125,30 @@ func (d *Daemon) closeOpened() {
 	d.undo = nil
 }
 
+// chooseAddress replaces an interface or subnet in d.opt.Bind by its address.
+func (d *Daemon) chooseAddress() (err error) {
+	if d.address, err = address.NewFollower(d.opt.Addresses(), &d.problems, d.log); err == nil {
+		d.opt.Bind = d.address.Bind()
+	}
+	return err
+}
+
+func (d *Daemon) rememberAddress() error {
+	d.address.Remember(d.data)
+	return nil
+}
+
 func (d *Daemon) openData() error {
-	data, err := openDataDir(d.opt.DataDir)
+	data, err := datadir.Open(d.opt.DataDir)
 	if err != nil {
 		return err
 	}
 	d.data = data
-	d.undo = append(d.undo, func() { _ = data.close() })
-	if err := recovery.Finish(recoveryDisk{data, d.log}); err != nil {
+	d.undo = append(d.undo, func() { _ = data.Close() })
+	if err := recovery.Finish(data.ForRecovery(d.log)); err != nil {
 		return fmt.Errorf("data directory %s: %w", d.opt.DataDir, err)
 	}
-	d.member, err = data.member()
+	d.member, err = data.Member()
 	return err
 }
 
@@ -140,7 +159,7 @@ func (d *Daemon) openMember() (err error) {
 		if err := consensus.Shrink(d.disk(), d.log); err != nil {
 			d.log.Warn("raft.db is too large, and could not be made smaller", "error", err)
 		}
-		d.stores, err = hraft.OpenStores(d.data.raft(), d.log)
+		d.stores, err = hraft.OpenStores(d.data.RaftDir(), d.log)
 		d.undo = append(d.undo, d.closeStores)
 	}
 	return err
@@ -161,7 +180,7 @@ func (d *Daemon) advise(err error) error {
 	if storage.Failed(err) {
 		return err // a file that the agent cannot read now is not lost
 	}
-	for _, lost := range []error{ErrIncomplete, hraft.ErrDamaged, membership.ErrRecord} {
+	for _, lost := range []error{datadir.ErrIncomplete, hraft.ErrDamaged, membership.ErrRecord} {
 		if errors.Is(err, lost) {
 			return fmt.Errorf("%w\nthe agent has deleted nothing. "+
 				"If the data is lost for good, move %s away and start with an empty directory, as a new server. "+
@@ -176,7 +195,7 @@ func (d *Daemon) openPeer() error {
 	at := net.JoinHostPort(d.opt.Bind, strconv.Itoa(d.opt.PeerPort))
 	l, err := mtu.Listen(net.ListenConfig{}, at)
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
-		return fmt.Errorf("%w\n%s", err, notOwnAddress(d.opt.Bind))
+		return fmt.Errorf("%w\n%s", err, address.NotOwn(d.opt.Bind))
 	}
 	if err != nil {
 		return fmt.Errorf("listen for peers at %s (stop the program that uses it, or change --bind or --peer-port): %w", at, err)
@@ -195,9 +214,9 @@ func (d *Daemon) openAgent() error {
 	if err != nil {
 		return err
 	}
-	address := d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port)
+	peerAddress := d.opt.Advertised(d.peer.Addr().(*net.TCPAddr).Port)
 	handshakes := undecided.NewGate(uds.DescriptorsMax(), d.log)
-	if d.pool, err = d.newPool(address, incarnation, handshakes); err != nil {
+	if d.pool, err = d.newPool(peerAddress, incarnation, handshakes); err != nil {
 		return err
 	}
 	host, err := d.openHost()
@@ -212,9 +231,9 @@ func (d *Daemon) openAgent() error {
 	d.undo = append(d.undo, d.client.Close, d.self.Close)
 
 	cfg := agent.Config{
-		Name: d.opt.Name, Address: address, Incarnation: incarnation, Software: d.opt.Version,
+		Name: d.opt.Name, Address: peerAddress, Incarnation: incarnation, Software: d.opt.Version,
 		Clock: d.kernel.clock, Wall: time.Now, Rand: rand.Reader,
-		Network: d.client, Self: d.self, Detours: !d.opt.acceptsPlaintext(), Gossip: poolView{d.pool}, Store: recoveryDisk{d.data, d.log},
+		Network: d.client, Self: d.self, Detours: !d.opt.AcceptsPlaintext(), Gossip: poolView{d.pool}, Store: d.data.ForRecovery(d.log),
 		Open: d.openWatchedStores, Transport: d.transport,
 		Bootstrap: membership.DefaultConfig(), Consensus: consensus.DefaultConfig(),
 		Host: d.host(), Findings: d.findings(), DialProblem: d.trust.DialProblem, NameOfStopped: d.pool.NameOfStopped,
@@ -224,13 +243,13 @@ func (d *Daemon) openAgent() error {
 	}
 	cfg.Joins, cfg.PreferLeader = len(d.opt.Join) > 0, d.opt.PreferLeader
 	cfg.Zone, cfg.Machine = d.opt.Zone, d.opt.Machine
-	if d.opt.ReplaceAfter != never {
+	if d.opt.ReplaceAfter != options.Never {
 		cfg.ReplaceAfter, cfg.ReplaceSooner = time.Duration(d.opt.ReplaceAfter), !d.opt.ReplaceAfterGiven
 	}
 	cfg.Bootstrap.Expect, cfg.Bootstrap.Initial, cfg.Bootstrap.JoinOnly = d.opt.Expect, d.opt.Initial, d.opt.JoinOnly
-	cfg.Bootstrap.Forwarder, cfg.Bootstrap.ForeignTargets = d.opt.Role == RoleForwarder, d.pool.ForeignTargets
+	cfg.Bootstrap.Forwarder, cfg.Bootstrap.ForeignTargets = d.opt.Role == options.RoleForwarder, d.pool.ForeignTargets
 	cfg.Bootstrap.SilentTargets = d.pool.SilentTargets
-	cfg.Consensus.HeartbeatTimeout = heartbeatsMissed * d.opt.HeartbeatInterval
+	cfg.Consensus.HeartbeatTimeout = options.HeartbeatsMissed * d.opt.HeartbeatInterval
 	cfg.Consensus.ElectionTimeout = d.opt.ElectionTimeout
 	cfg.Consensus.TokensFromOne = d.opt.Dev || d.opt.Demo
 	// Use the longest leader lease that Raft allows. It says how long a deposed leader may go on
@@ -265,34 +284,43 @@ func (d *Daemon) openStores() (*hraft.Stores, error) {
 		d.stores = nil // the agent closes them
 		return s, nil
 	}
-	ran, err := d.data.member()
+	ran, err := d.data.Member()
 	if err != nil {
 		return nil, d.advise(err)
 	}
-	s, err := hraft.OpenStores(d.data.raft(), d.log)
+	s, err := hraft.OpenStores(d.data.RaftDir(), d.log)
 	if err != nil {
 		return nil, d.advise(err)
 	}
 	if ran {
 		return s, nil
 	}
-	if err := d.data.Save(memberFile, []byte("ran Raft: the other files must be there\n")); err != nil {
+	if err := d.data.MarkMember(); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }
 
+// openWatchedStores is openStores, and lets datadir.Watch know of the stores.
+func (d *Daemon) openWatchedStores() (*hraft.Stores, error) {
+	s, err := d.openStores()
+	if err == nil {
+		d.raftStores.Store(s)
+	}
+	return s, err
+}
+
 // transport returns Raft's transport, which uses two protocols on the peer port.
 func (d *Daemon) transport(raft.ServerID) raft.Transport {
-	address := func(id raft.ServerID) (string, bool) { return d.pool.Address(string(id)) }
+	addressOf := func(id raft.ServerID) (string, bool) { return d.pool.Address(string(id)) }
 	stream := func(p link.Protocol) hraft.Stream {
-		return &raftStream{Listener: d.mux.Raft(p), protocol: p, addr: d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), dial: d.secured(connectTCP), life: d.raftLife}
+		return &raftStream{Listener: d.mux.Raft(p), protocol: p, addr: d.opt.Advertised(d.peer.Addr().(*net.TCPAddr).Port), dial: d.secured(connectTCP), life: d.raftLife}
 	}
-	return hraft.NewTransport(hraft.Streams{Library: stream(link.RaftLibrary), Appends: stream(link.RaftAppends)}, address, d.log)
+	return hraft.NewTransport(hraft.Streams{Library: stream(link.RaftLibrary), Appends: stream(link.RaftAppends)}, addressOf, d.log)
 }
 
 func (d *Daemon) openSockets() (err error) {
-	d.opt.warnOfIgnoredSocketSettings()
+	d.opt.WarnOfIgnoredSocketSettings()
 	if d.app, err = uds.Listen(uds.Config{
 		Path: unlessActivated(d.opt.Socket, d.opt.AppListener), Listener: d.opt.AppListener,
 		Mode: 0o660, Group: d.opt.SocketGroup, Kernel: d.kernel.Kernel, Log: d.log,
@@ -412,8 +440,8 @@ func (d *Daemon) Run(ctx context.Context) error {
 				return link.Serve(ctx, d.mux.Links(), d.agent)
 			}),
 		}
-		monitors = []*part{begin("address", d.watchAddress)}
-		started = append(started, "peer", d.opt.advertised(d.peer.Addr().(*net.TCPAddr).Port), key.Node, d.agent.ServerID())
+		monitors = []*part{begin("address", d.address.Run)}
+		started = append(started, "peer", d.opt.Advertised(d.peer.Addr().(*net.TCPAddr).Port), key.Node, d.agent.ServerID())
 	}
 	core := []*part{
 		begin("agent", d.local.Run),
@@ -422,7 +450,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		begin("administrator's socket", d.admin.Run),
 	}
 	if d.rules != nil {
-		core = append(core, begin("policy", d.rules.run), begin("kept locks", d.followKept))
+		core = append(core, begin("policy", d.rules.Run), begin("kept locks", d.followKept))
 	}
 	if d.tenants != nil {
 		core = append(core, begin("tenants' port", d.serveTenants))
@@ -463,7 +491,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		d.self.Close()
 	}
 	if d.resolver != nil {
-		d.resolver.close()
+		d.resolver.Close()
 	}
 	for i := len(network) - 1; i >= 0; i-- {
 		end(network[i : i+1])
@@ -473,14 +501,14 @@ func (d *Daemon) Run(ctx context.Context) error {
 		errs = append(errs, p.err)
 	}
 	d.closeStores()
-	errs = append(errs, d.data.close())
+	errs = append(errs, d.data.Close())
 	d.log.Info("stopped")
 	return errors.Join(errs...)
 }
 
 // logFailure logs the error with which a part has ended the agent.
 func (d *Daemon) logFailure(err error) {
-	if errors.Is(err, ErrStartAgain) || errors.Is(err, ErrNewAddress) { // the next start is the cure
+	if errors.Is(err, ErrStartAgain) || errors.Is(err, address.ErrChanged) { // the next start is the cure
 		d.log.Info("stopping", key.Reason, err)
 	} else {
 		d.log.Error("stopping", key.Error, err)
@@ -506,7 +534,7 @@ func (d *Daemon) handOver() {
 	}
 }
 
-// awaitHolders delays the shutdown for up to Options.AwaitHolders while processes hold or wait for
+// awaitHolders delays the shutdown for up to opt.AwaitHolders while processes hold or wait for
 // locks. If they are being stopped too, the agent can still release their locks.
 func (d *Daemon) awaitHolders() {
 	if d.opt.AwaitHolders == nil {

@@ -13,6 +13,8 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/raftlock/raftlock/agent/daemon/datadir"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/uds"
 )
@@ -20,20 +22,20 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // alone returns the options for an agent that is alone on one host, with free ports.
-func alone(t *testing.T) Options {
+func alone(t *testing.T) options.Options {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "rl") // a socket's path must be short
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	o := DevOptions(dir)
+	o := options.Dev(dir)
 	o.Name, o.GossipPort, o.PeerPort, o.Log = "a", 0, 0, slog.New(slog.DiscardHandler)
 	return o
 }
 
 // start runs an agent, and returns the function that stops it.
-func start(t *testing.T, o Options) (stop func()) {
+func start(t *testing.T, o options.Options) (stop func()) {
 	t.Helper()
 	d, err := Open(o)
 	if err != nil {
@@ -52,7 +54,7 @@ func start(t *testing.T, o Options) (stop func()) {
 
 // whenReached returns a function that waits until the agent's first heartbeat is answered. A grant
 // can overtake that answer, and until then the agent reports that it has no leader.
-func whenReached(t *testing.T, o *Options) (wait func()) {
+func whenReached(t *testing.T, o *options.Options) (wait func()) {
 	reached := make(chan struct{})
 	o.Reached = func() { close(reached) }
 	return func() {
@@ -72,7 +74,7 @@ func within(t *testing.T) context.Context {
 	return ctx
 }
 
-func openSession(ctx context.Context, t *testing.T, o Options, opts ...raftlock.Option) *raftlock.Session {
+func openSession(ctx context.Context, t *testing.T, o options.Options, opts ...raftlock.Option) *raftlock.Session {
 	t.Helper()
 	s, err := raftlock.NewSession(ctx, append(opts, raftlock.WithSocket(o.Socket))...)
 	if err != nil {
@@ -136,20 +138,20 @@ func TestOpenTakesAllOrNothing(t *testing.T) {
 	defer func() { _ = taken.Close() }()
 	for _, c := range []struct {
 		name   string
-		change func(*testing.T, *Options)
+		change func(*testing.T, *options.Options)
 		is     error
 		names  string
 	}{
-		{"peer port taken", func(_ *testing.T, o *Options) { o.PeerPort = taken.Addr().(*net.TCPAddr).Port }, nil, "--peer-port"},
-		{"HTTP port taken", func(_ *testing.T, o *Options) { o.HTTP = taken.Addr().String() }, nil, "--http"},
-		{"metrics port taken", func(_ *testing.T, o *Options) { o.MetricsAddr = taken.Addr().String() }, nil, "--metrics-addr"},
-		{"no directory for the socket", func(_ *testing.T, o *Options) { o.Socket = filepath.Join(o.DataDir, "none", "s.sock") }, nil, "--socket"},
-		{"a file where the socket goes", func(t *testing.T, o *Options) {
+		{"peer port taken", func(_ *testing.T, o *options.Options) { o.PeerPort = taken.Addr().(*net.TCPAddr).Port }, nil, "--peer-port"},
+		{"HTTP port taken", func(_ *testing.T, o *options.Options) { o.HTTP = taken.Addr().String() }, nil, "--http"},
+		{"metrics port taken", func(_ *testing.T, o *options.Options) { o.MetricsAddr = taken.Addr().String() }, nil, "--metrics-addr"},
+		{"no directory for the socket", func(_ *testing.T, o *options.Options) { o.Socket = filepath.Join(o.DataDir, "none", "s.sock") }, nil, "--socket"},
+		{"a file where the socket goes", func(t *testing.T, o *options.Options) {
 			if err := os.WriteFile(o.AdminSocket, nil, 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}, nil, "--admin-socket"},
-		{"no such group", func(_ *testing.T, o *Options) { o.SocketGroup = "no-such-group-anywhere" }, nil, "no-such-group-anywhere"},
+		{"no such group", func(_ *testing.T, o *options.Options) { o.SocketGroup = "no-such-group-anywhere" }, nil, "no-such-group-anywhere"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			o := alone(t)
@@ -171,34 +173,12 @@ func TestOneAgentADirectoryAndASocket(t *testing.T) {
 	o := alone(t)
 	stop := start(t, o)
 	defer stop()
-	if _, err := Open(o); !errors.Is(err, ErrInUse) {
+	if _, err := Open(o); !errors.Is(err, datadir.ErrInUse) {
 		t.Errorf("the same directory: %v", err)
 	}
 	other := alone(t)
 	other.Socket = o.Socket
 	if _, err := Open(other); !errors.Is(err, uds.ErrInUse) {
 		t.Errorf("the same socket: %v", err)
-	}
-}
-
-func TestSmallFiles(t *testing.T) {
-	d, err := openDataDir(filepath.Join(t.TempDir(), "a", "b"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = d.close() }()
-	if got, err := d.Load("k"); got != nil || err != nil {
-		t.Errorf("never saved: %q, %v", got, err)
-	}
-	for _, want := range []string{"one", "", "three"} {
-		if err := d.Save("k", []byte(want)); err != nil {
-			t.Fatal(err)
-		}
-		if got, err := d.Load("k"); got == nil || string(got) != want || err != nil {
-			t.Errorf("%q was saved: %q, %v", want, got, err)
-		}
-	}
-	if info, err := os.Stat(d.path); err != nil || info.Mode().Perm() != 0o700 {
-		t.Errorf("others may look: %v, %v", info.Mode(), err)
 	}
 }

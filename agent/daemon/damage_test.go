@@ -9,12 +9,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	"github.com/raftlock/raftlock/consensus/hraft"
 )
 
 // token runs an agent, acquires and releases a lock, and returns the lock's fencing
 // token.
-func token(t *testing.T, o Options) uint64 {
+func token(t *testing.T, o options.Options) uint64 {
 	t.Helper()
 	defer start(t, o)()
 	ctx := within(t)

@@ -9,15 +9,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/daemon/datadir"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
+
+// The names of files in a data directory.
+const deletedFile, memberFile, serverIDFile = "deleted", "member", "server-id"
 
 // neededFiles are what a start needs of a member that has taken no snapshot.
 var neededFiles = []string{"server-id", "bootstrap", "raft/raft.db", "raft/journal"}
 
 // runningMember starts a sole voter, and waits until it has all its files.
-func runningMember(t *testing.T, o Options) (d *Daemon, stop func()) {
+func runningMember(t *testing.T, o options.Options) (d *Daemon, stop func()) {
 	t.Helper()
 	d, stop = running(t, o)
 	awaitStatus(t, o, "that it serves, with its journal", func(st raftlock.Status) bool {
@@ -26,7 +31,7 @@ func runningMember(t *testing.T, o Options) (d *Daemon, stop func()) {
 	return d, stop
 }
 
-func isMarked(o Options) bool {
+func isMarked(o options.Options) bool {
 	_, err := os.Stat(filepath.Join(o.DataDir, deletedFile))
 	return err == nil
 }
@@ -38,20 +43,20 @@ func TestDataWatchNamesWhatAStartNeeds(t *testing.T) {
 	d, _ := runningMember(t, o)
 	w, aside := newDataWatch(d), filepath.Join(t.TempDir(), "aside")
 	for _, name := range append(neededFiles, memberFile) {
-		rename(t, d.data.file(name), aside)
-		err := w.checkAndMark()
+		rename(t, d.data.File(name), aside)
+		err := w.CheckAndMark()
 		if needed := name != memberFile; (err != nil) != needed || needed && !strings.Contains(err.Error(), "has lost "+name+" (deleted") {
 			t.Errorf("without %s: %v", name, err)
 		}
-		rename(t, aside, d.data.file(name))
-		if err := w.checkAndMark(); err != nil {
+		rename(t, aside, d.data.File(name))
+		if err := w.CheckAndMark(); err != nil {
 			t.Errorf("with %s back: %v", name, err)
 		}
 	}
 	for id, right := range map[string]bool{strings.Repeat("a", 32): false, d.agent.ServerID(): true} {
 		write(t, aside, id)
-		rename(t, aside, d.data.file(serverIDFile))
-		if err := w.checkAndMark(); (err == nil) != right {
+		rename(t, aside, d.data.File(serverIDFile))
+		if err := w.CheckAndMark(); (err == nil) != right {
 			t.Errorf("with a new file that has the server id %s: %v", id, err)
 		}
 	}
@@ -73,11 +78,11 @@ func TestCleanerOfOldFiles(t *testing.T) {
 	move(o.DataDir, aside)
 	awaitRestartProblem(t, o, neededFiles...)
 	old := time.Now().Add(-time.Hour)
-	if err := os.Chtimes(d.data.file(deletedFile), old, old); err != nil {
+	if err := os.Chtimes(d.data.File(deletedFile), old, old); err != nil {
 		t.Fatal(err)
 	}
 	awaitStatus(t, o, "anything, while the mark stays young", func(raftlock.Status) bool {
-		mark, err := os.Stat(d.data.file(deletedFile))
+		mark, err := os.Stat(d.data.File(deletedFile))
 		return err == nil && mark.ModTime().After(old.Add(time.Minute))
 	})
 	move(aside, o.DataDir)
@@ -86,7 +91,7 @@ func TestCleanerOfOldFiles(t *testing.T) {
 	move(o.DataDir, aside)
 	awaitStatus(t, o, "anything, and marks its directory", func(raftlock.Status) bool { return isMarked(o) })
 	stop()
-	if _, err := Open(o); !errors.Is(err, ErrIncomplete) || !strings.Contains(err.Error(), "raft/raft.db") {
+	if _, err := Open(o); !errors.Is(err, datadir.ErrIncomplete) || !strings.Contains(err.Error(), "raft/raft.db") {
 		t.Fatalf("it starts again with %v", err)
 	}
 }
@@ -96,12 +101,12 @@ func TestDirectoryIsDeletedInTwoSteps(t *testing.T) {
 	o := alone(t)
 	d, stop := runningMember(t, o)
 	w := newDataWatch(d)
-	for _, path := range []string{d.data.raft(), o.DataDir} {
+	for _, path := range []string{d.data.RaftDir(), o.DataDir} {
 		rename(t, path, filepath.Join(t.TempDir(), "aside"))
-		_ = w.checkAndMark()
+		_ = w.CheckAndMark()
 	}
 	stop()
-	if _, err := Open(o); !errors.Is(err, ErrDeleted) {
+	if _, err := Open(o); !errors.Is(err, datadir.ErrDeleted) {
 		t.Errorf("it starts again with %v", err)
 	}
 }
@@ -114,16 +119,16 @@ func TestMarkEndsAtAStartOnlyForTheSameFile(t *testing.T) {
 			o := alone(t)
 			first := token(t, o)
 			d, stop := runningMember(t, o)
-			path, aside := d.data.file(name), filepath.Join(t.TempDir(), "aside")
+			path, aside := d.data.File(name), filepath.Join(t.TempDir(), "aside")
 			rename(t, path, aside)
-			_ = newDataWatch(d).checkAndMark()
+			_ = newDataWatch(d).CheckAndMark()
 			stop()
 			content, err := os.ReadFile(aside)
 			if err != nil {
 				t.Fatal(err)
 			}
 			write(t, path, string(content))
-			if _, err := Open(o); !errors.Is(err, ErrIncomplete) || !strings.Contains(fmt.Sprint(err), name) {
+			if _, err := Open(o); !errors.Is(err, datadir.ErrIncomplete) || !strings.Contains(fmt.Sprint(err), name) {
 				t.Fatalf("with a copy, it starts with %v", err)
 			}
 			rename(t, aside, path)
@@ -131,32 +136,5 @@ func TestMarkEndsAtAStartOnlyForTheSameFile(t *testing.T) {
 				t.Errorf("token %d after %d; marked: %t", next, first, isMarked(o))
 			}
 		})
-	}
-}
-
-func TestMarks(t *testing.T) {
-	for _, c := range []struct {
-		name, recovery string
-		oldRelease     bool
-		want           error
-	}{
-		{"files are gone", "", false, ErrIncomplete},
-		{"a recovery replaces them", `{"version":1,"next":{}}`, false, nil},
-		{"the mark of an older release", "", true, ErrDeleted},
-	} {
-		d, err := openDataDir(t.TempDir())
-		if err != nil {
-			t.Fatal(err)
-		}
-		err = d.mark(nil)
-		if c.oldRelease {
-			write(t, d.file(deletedFile), "Data was deleted here while its agent ran.\n")
-		}
-		if c.recovery != "" {
-			write(t, d.file("recovery"), c.recovery)
-		}
-		if got := d.unmarked(); errors.Join(err, d.close()) != nil || !errors.Is(got, c.want) {
-			t.Errorf("%s: got %v, want %v (%v)", c.name, got, c.want, err)
-		}
 	}
 }

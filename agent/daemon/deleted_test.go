@@ -8,10 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/daemon/datadir"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-func awaitStatus(t *testing.T, o Options, what string, is func(raftlock.Status) bool) {
+func awaitStatus(t *testing.T, o options.Options, what string, is func(raftlock.Status) bool) {
 	t.Helper()
 	client, err := raftlock.NewClient(raftlock.WithSocket(o.Socket))
 	if err != nil {
@@ -48,7 +50,7 @@ func TestDataDeletedUnderARunningAgent(t *testing.T) {
 	}
 	awaitStatus(t, o, "that its data was deleted", func(st raftlock.Status) bool { return strings.Contains(st.Doing, "was deleted") })
 	stop()
-	if _, err := Open(o); !errors.Is(err, ErrDeleted) {
+	if _, err := Open(o); !errors.Is(err, datadir.ErrDeleted) {
 		t.Fatalf("it starts again with %v", err)
 	}
 	if err := os.Remove(filepath.Join(o.DataDir, deletedFile)); err != nil {
@@ -77,7 +79,7 @@ func TestDiskMountedOverARunningAgent(t *testing.T) {
 	awaitStatus(t, o, "that its directory was replaced", func(st raftlock.Status) bool { return strings.Contains(st.Doing, "was replaced") })
 	stop()
 	mark := filepath.Join(o.DataDir, deletedFile)
-	if _, err := Open(o); !errors.Is(err, errReplaced) || !strings.Contains(err.Error(), "delete "+mark) || strings.Contains(err.Error(), "lost") {
+	if _, err := Open(o); !errors.Is(err, datadir.ErrReplaced) || !strings.Contains(err.Error(), "delete "+mark) || strings.Contains(err.Error(), "lost") {
 		t.Fatalf("it starts again with %v", err)
 	}
 	if err := os.Remove(mark); err != nil {
@@ -90,7 +92,7 @@ func TestDiskMountedOverARunningAgent(t *testing.T) {
 
 // The agent stops before its next periodic check.
 func TestDataDeletedJustBeforeAStop(t *testing.T) {
-	for path, want := range map[string]error{".": ErrDeleted, "raft": ErrIncomplete, "raft/journal": ErrIncomplete} {
+	for path, want := range map[string]error{".": datadir.ErrDeleted, "raft": datadir.ErrIncomplete, "raft/journal": datadir.ErrIncomplete} {
 		t.Run(path, func(t *testing.T) {
 			t.Parallel()
 			o := alone(t)
@@ -121,7 +123,7 @@ func TestDevDirectoryStaysDeleted(t *testing.T) {
 
 // A move to another disk copies the files, and deletes the originals.
 func TestSoleVoterStartsFromACopyAsAdvised(t *testing.T) {
-	for path, want := range map[string]error{".": errReplaced, "raft": ErrIncomplete} {
+	for path, want := range map[string]error{".": datadir.ErrReplaced, "raft": datadir.ErrIncomplete} {
 		t.Run(path, func(t *testing.T) {
 			t.Parallel()
 			o := alone(t)

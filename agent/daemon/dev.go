@@ -28,7 +28,7 @@ func (d *Daemon) adaptToDev(cfg *agent.Config) {
 	if d.opt.Dev {
 		cfg.Bootstrap.Still = devStill
 	}
-	if d.opt.test {
+	if d.opt.Test {
 		d.cuttable = &faults.Network{Network: cfg.Self}
 		cfg.Self, cfg.Consensus.ApplyTimeout = d.cuttable, testApplyTimeout
 	}

@@ -13,12 +13,15 @@
 // is released: the holders live on, and resume their sessions when the agent starts
 // again.
 //
-// Under systemd ([Options.FromSystemd]), the daemon serves the sockets that systemd
+// Under systemd ([options.Options.FromSystemd]), the daemon serves the sockets that systemd
 // passes to it and leaves their files alone. It reports when it is ready, when it is
 // stopping, and its status. It feeds the watchdog only after agent.Agent.Progress has
 // answered (decisions/0013).
 //
-// With [RoleTenant], it runs a tenant.Sidecar instead, and opens no key, gossip pool or peer port.
+// With [options.RoleTenant], it runs a tenant.Sidecar instead, and opens no key, gossip pool or peer port.
+//
+// Its settings are in package options. Packages datadir, address and policyfile keep its data directory,
+// its IP address and its policy.
 //
 // [RunTest] runs a daemon that an application's tests control.
 //

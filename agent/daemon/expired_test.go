@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
@@ -22,7 +23,7 @@ func TestExpiredCertificateCountsOnlyWithPeers(t *testing.T) {
 	}
 
 	forwarder, own := voter, alone(t)
-	forwarder.Name, forwarder.Dev, forwarder.Role, forwarder.Join = "b", false, RoleForwarder, []string{d.pool.GossipAddress()}
+	forwarder.Name, forwarder.Dev, forwarder.Role, forwarder.Join = "b", false, options.RoleForwarder, []string{d.pool.GossipAddress()}
 	forwarder.DataDir, forwarder.Socket, forwarder.AdminSocket = own.DataDir, own.Socket, own.AdminSocket
 	running(t, forwarder)
 	awaitStatus(t, forwarder, "why it finds no cluster, and that a restart would fail", func(st raftlock.Status) bool {

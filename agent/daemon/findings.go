@@ -4,7 +4,7 @@ import "github.com/raftlock/raftlock/api/finding"
 
 // findings returns agent.Config.Findings. It judges the settings only once.
 func (d *Daemon) findings() func() finding.List {
-	loopback, outer := d.opt.loopbackRemark(), d.opt.outerRemark()
+	loopback, outer := d.opt.Addresses().LoopbackRemark(), d.opt.Addresses().OuterRemark()
 	return func() finding.List {
 		list := d.problems.List()
 		list.Add(loopback, outer, d.certificateRefused(), d.trust.ExpiringCA(), d.pool.UDPProblem(), d.pool.LookupProblem())

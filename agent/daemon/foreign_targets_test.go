@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -14,7 +15,7 @@ import (
 // new agent starts no cluster, although it needs no other agent for that.
 func TestNewAgentWithoutTheRightKey(t *testing.T) {
 	ctx := within(t)
-	logged := func(o *Options) told {
+	logged := func(o *options.Options) told {
 		lines := make(told, 10_000)
 		o.Log = slog.New(slog.NewTextHandler(lines, nil))
 		return lines

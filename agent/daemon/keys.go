@@ -2,9 +2,6 @@ package daemon
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"log/slog"
 	"net"
 	"sync"
 	"time"
@@ -13,63 +10,14 @@ import (
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/internal/mtu"
-	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/telemetry/key"
 	"github.com/raftlock/raftlock/trust"
 )
 
-// trust returns the options for authenticating other agents.
-func (o Options) trust() trust.Config {
-	return trust.Config{
-		KeyFile: o.KeyFile, Plaintext: o.InsecurePlaintext && !o.RequireKey,
-		Cert: o.TLSCert, CertKey: o.TLSKey, CA: o.TLSCA, PeerName: o.TLSPeerName, AcceptKey: o.TLSAcceptKey,
-		Log: o.Log,
-	}
-}
-
-// acceptsPlaintext reports whether a peer may connect without a key.
-func (o Options) acceptsPlaintext() bool { return o.trust().Plaintext }
-
-// whyKeyIsNeeded names a setting that only makes sense with other agents, or returns nil.
-func (o Options) whyKeyIsNeeded() error {
-	switch bind, err := o.resolveBind(); {
-	case errors.Is(err, errNoAddress) || err == nil && !bind.IsLoopback():
-		return typed.Flagf("--bind", "%s can be reached by others", o.Bind)
-	case len(o.Join) > 0:
-		return typed.Flagf("--join", "names other agents")
-	case o.Expect > 1:
-		return typed.Flagf("--expect", "%d waits for other agents", o.Expect)
-	}
-	return nil
-}
-
-// validateKeys checks that the key file and the certificates can be loaded.
-func (o Options) validateKeys() error {
-	var missing error
-	switch why := o.whyKeyIsNeeded(); {
-	case o.KeyFile != "":
-	case o.RequireKey:
-		missing = typed.Flagf("--require-key", "needs --key-file: an agent without a key cannot require one from its peers")
-	case why != nil && !o.InsecurePlaintext:
-		missing = fmt.Errorf("%w, so the agents need a key: make one with \"(umask 077; set -o noclobber; raftlock-sidecar key new > cluster.key)\", "+
-			"copy this file to every host, and name it with --key-file. Or trust everybody who reaches the ports, with --insecure-plaintext. "+
-			"A single agent on loopback needs no key: give it --expect 1 and no --join, or try it out with --dev", why)
-	}
-	c := o.trust()
-	c.Log = slog.New(slog.DiscardHandler) // openTrust logs the same lines later
-	_, err := trust.Open(c)
-	return errors.Join(missing, err)
-}
-
-// keyRemarks returns warnings about the parts of key and certificate files that cannot be used.
-func (o Options) keyRemarks() []error {
-	return append(o.trust().Warnings(), trust.ServerCertificateWarnings(o.TenantPort.Cert, o.TenantPort.Key)...)
-}
-
 // openTrust loads the keys and certificates.
 func (d *Daemon) openTrust() (err error) {
-	d.trust, err = trust.Open(d.opt.trust())
+	d.trust, err = trust.Open(d.opt.Trust())
 	return err
 }
 
@@ -152,7 +100,7 @@ func (d *Daemon) security() service.Security {
 	foreignTargets, _ := d.pool.ForeignTargets()
 	expires := d.trust.Expires()
 	return service.Security{
-		Keys: d.trust.Keys(), Plaintext: d.opt.acceptsPlaintext(),
+		Keys: d.trust.Keys(), Plaintext: d.opt.AcceptsPlaintext(),
 		Expires: expires, Renew: d.trust.ExpiresSoon(), Expired: !expires.IsZero() && time.Now().After(expires),
 		ForeignTargets: foreignTargets,
 	}

@@ -3,7 +3,6 @@ package daemon
 import (
 	"context"
 	"crypto/rand"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -16,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 	"github.com/raftlock/raftlock/trust"
@@ -73,7 +73,7 @@ func (l *linked) now() (count int, peer string) {
 }
 
 // startToJoin runs an agent until the test ends, and returns its gossip address.
-func startToJoin(t *testing.T, o Options) string {
+func startToJoin(t *testing.T, o options.Options) string {
 	t.Helper()
 	d, err := Open(o)
 	if err != nil {
@@ -98,7 +98,7 @@ func TestKeyIsReplaced(t *testing.T) {
 	// A leader's link to itself uses no key, so another agent leads.
 	leader := alone(t)
 	leader.KeyFile = o.KeyFile
-	o.Dev, o.Name, o.Role, o.Join = false, "b", RoleForwarder, []string{startToJoin(t, leader)}
+	o.Dev, o.Name, o.Role, o.Join = false, "b", options.RoleForwarder, []string{startToJoin(t, leader)}
 	defer start(t, o)()
 	s := openSession(ctx, t, o)
 	held, err := s.Lock(ctx, "x")
@@ -172,17 +172,4 @@ func TestWatchExpiry(t *testing.T) {
 			t.Errorf("warned at %v, want %v", warned, want)
 		}
 	})
-}
-
-func TestEveryPEMFileIsCheckedForDamage(t *testing.T) {
-	o := alone(t)
-	for flag, path := range map[string]*string{
-		"--tls-cert": &o.TLSCert, "--tls-key": &o.TLSKey, "--tls-ca": &o.TLSCA, "--tenants-cert": &o.TenantPort.Cert, "--tenants-key": &o.TenantPort.Key,
-	} {
-		*path = filepath.Join(t.TempDir(), "cut.pem")
-		write(t, *path, "a title\n-----BEGIN CERTIFICATE-----\nMII")
-		if got := fmt.Sprint(o.Remarks()); !strings.Contains(got, flag+" "+*path+": the block at line 2 is damaged") {
-			t.Errorf("%s: got %q", flag, got)
-		}
-	}
 }

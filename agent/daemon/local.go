@@ -31,13 +31,13 @@ func (d *Daemon) openHost() (h hostParts, err error) {
 	if d.kernel, err = newKernel(); err != nil {
 		return h, err
 	}
-	limits := d.opt.limits()
+	limits := d.opt.Limits()
 	limits.Log = d.log
 	h.limiter = limit.New(limits)
 	h.services = service.Config{
 		Clock: d.kernel.clock, Wall: time.Now, Rand: rand.Reader, Metrics: d.opt.Telemetry.Instruments(),
 		Peer: d.kernel.peer, Identity: identity, Departure: uds.Departure, Limiter: h.limiter, Memory: requestMemory{},
-		Concurrent: d.opt.limits().Concurrent, Connection: uds.Connection, Caller: caller,
+		Concurrent: d.opt.Limits().Concurrent, Connection: uds.Connection, Caller: caller,
 		LocalLists: limit.NewTurns(), LeaderLists: limit.NewTurns(), Version: d.opt.Version, Log: d.log, KernelLimits: d.kernel.Limits(),
 	}
 	if d.opt.Audit != nil {
@@ -56,6 +56,14 @@ func (d *Daemon) openHost() (h hostParts, err error) {
 func (d *Daemon) serve(a localAgent, services *service.API) {
 	d.local, d.api = a, services
 	if d.rules != nil {
-		d.rules.told, d.rules.forgetGone = a.Sessions().PolicyChanged, services.ForgetGone
+		d.rules.Updated, d.rules.forgetGone = a.Sessions().PolicyChanged, services.ForgetGone
 	}
 }
+
+// requestMemory implements service.Memory. It charges memory to the connection on which a request
+// arrived.
+type requestMemory struct{}
+
+func (requestMemory) Full(ctx context.Context) error { return limit.Full(ctx) }
+
+func (requestMemory) Count(ctx context.Context, n int) { limit.Count(ctx, n) }

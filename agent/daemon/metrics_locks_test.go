@@ -10,13 +10,14 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/telemetry"
 )
 
 // startWithPatterns is start, with new metrics as in a new process.
-func startWithPatterns(t *testing.T, o Options) (stop func()) {
+func startWithPatterns(t *testing.T, o options.Options) (stop func()) {
 	tel, err := telemetry.Setup(t.Context(), telemetry.Config{Log: slog.New(slog.DiscardHandler), Patterns: o.MetricsPatterns()})
 	if err != nil {
 		t.Fatal(err)
@@ -41,13 +42,13 @@ func TestMetricsOfPatternsAtATenant(t *testing.T) {
 	}
 	runUntilCleanup(t, d.Run)
 	o := alone(t)
-	o.Dev, o.Role, o.Join, o.ServerPins = false, RoleTenant, []string{d.tenants.Address}, pins
+	o.Dev, o.Role, o.Join, o.ServerPins = false, options.RoleTenant, []string{d.tenants.Address}, pins
 	o.TokenFile = filepath.Join(t.TempDir(), "token")
 	write(t, o.TokenFile, "token")
 	checkPatterns(t, o)
 }
 
-func checkPatterns(t *testing.T, o Options) {
+func checkPatterns(t *testing.T, o options.Options) {
 	ctx := within(t)
 	o.MetricsLocks = []string{"job=job/*", "plain=pl?in", "idle=job"}
 	stop := startWithPatterns(t, o)

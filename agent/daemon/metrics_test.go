@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/telemetry"
@@ -100,7 +101,7 @@ func moved(t *testing.T, socket string, before numbers, by map[string]float64) {
 }
 
 // aloneWithMetrics is like alone, for an agent that serves its metrics.
-func aloneWithMetrics(t *testing.T) Options {
+func aloneWithMetrics(t *testing.T) options.Options {
 	t.Helper()
 	for _, name := range []string{"OTEL_TRACES_EXPORTER", "OTEL_METRICS_EXPORTER"} {
 		t.Setenv(name, "none")

@@ -42,13 +42,13 @@ func (d *Daemon) followKept(ctx context.Context) error {
 }
 
 func (d *Daemon) adoptKept(ctx context.Context) error {
-	if !d.rules.now.Load().LimitsKept() {
+	if !d.rules.Current().LimitsKept() {
 		return nil
 	}
 	locks, err := d.api.KeptLocks(ctx)
 	for _, l := range locks {
 		if user, ok := callerNamed(l.User); ok {
-			d.rules.counts.AdoptMinimum(user, l.Minimum, d.rules.clock()+l.Left)
+			d.rules.Counts.AdoptMinimum(user, l.Minimum, d.rules.clock()+l.Left)
 		}
 	}
 	return err

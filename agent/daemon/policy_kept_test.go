@@ -114,6 +114,6 @@ func TestKeptQuotaCountsEarlierLocks(t *testing.T) {
 	r.keepPlain("b", "")
 	r.change(twoKept)
 	me := policy.Caller{UID: uint32(os.Geteuid())}
-	r.await("both are counted", func() bool { return len(r.rules.counts.Minimums(me, "c", 10)) == 2 })
+	r.await("both are counted", func() bool { return len(r.rules.Counts.Minimums(me, "c", 10)) == 2 })
 	r.keepInSession("c", "LIMIT")
 }

@@ -17,6 +17,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/raftlock/raftlock/agent/daemon/options"
+	"github.com/raftlock/raftlock/agent/local/policy"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
@@ -27,7 +29,7 @@ type ruled struct {
 	*Daemon
 	t   *testing.T
 	ctx context.Context
-	opt Options
+	opt options.Options
 }
 
 // underPolicy starts an agent whose policy is text. In text, ME is this process's user.
@@ -36,7 +38,7 @@ func underPolicy(t *testing.T, text string) *ruled {
 	return underPolicyWith(t, alone(t), text)
 }
 
-func underPolicyWith(t *testing.T, o Options, text string) *ruled {
+func underPolicyWith(t *testing.T, o options.Options, text string) *ruled {
 	t.Helper()
 	o.HTTP, o.HTTPWrites = "127.0.0.1:0", true
 	o.PolicyFile = filepath.Join(t.TempDir(), "policy.yaml")
@@ -57,7 +59,7 @@ func policyOf(text string) string {
 
 // change replaces the policy. The file is followed by package watch, which has its own test.
 func (r *ruled) change(text string) {
-	r.rules.changed(r.ctx, []string{policyOf(text)}, nil)
+	r.rules.Apply(r.ctx, []string{policyOf(text)}, nil)
 }
 
 // request is one request to the JSON API. It returns the reason of the refusal, or "", and
@@ -508,4 +510,13 @@ quotas:
 	inSession("d", "")
 	inSession("e", "LIMIT")
 	acquire("e", "LIMIT")
+}
+
+func TestRefusalNamesTheHost(t *testing.T) {
+	r := underPolicy(t, "rules:\n- {who: anyone, may: take}\n")
+	r.change("rules:\n- {who: anyone, may: []}\n")
+	want := "user 8 may not take x: " + r.opt.PolicyFile + ":2 refuses it; ask the administrator of a"
+	if got := r.rules.refusal(policy.Caller{UID: 8}, policy.Take, "x"); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }

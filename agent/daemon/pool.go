@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	"github.com/raftlock/raftlock/agent/local/service"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/gossip"
@@ -16,14 +17,14 @@ func (d *Daemon) newPool(address string, incarnation uint64, handshakes *undecid
 	cfg := gossip.DefaultConfig()
 	cfg.Name, cfg.Incarnation = d.opt.Name, incarnation
 	cfg.Bind, cfg.Advertise, cfg.Port = d.opt.Bind, d.opt.Advertise, d.opt.GossipPort
-	cfg.PeerAddress, cfg.Forwarder = address, d.opt.Role == RoleForwarder
+	cfg.PeerAddress, cfg.Forwarder = address, d.opt.Role == options.RoleForwarder
 	cfg.Join, cfg.Expect, cfg.Log = d.opt.Join, d.opt.Expect, d.log
 	cfg.Initial = membership.Checksum(d.opt.Initial)
 	cfg.Reports = func() bool { return d.agent != nil && d.agent.Leading() } // gossip may call this during agent.New, before d.agent is set
-	cfg.Guard, cfg.Plaintext, cfg.ErrForeign = d.trust, d.opt.trust().Plaintext, trust.ErrForeign
+	cfg.Guard, cfg.Plaintext, cfg.ErrForeign = d.trust, d.opt.Trust().Plaintext, trust.ErrForeign
 	cfg.Gate, cfg.Leader = handshakes, d.leaderForGossip
 	cfg.SameCluster = func(ctx context.Context, host netip.Addr) bool {
-		return d.agent.Bootstrap().SameCluster(ctx, netip.AddrPortFrom(host, uint16(DefaultOptions().PeerPort)).String())
+		return d.agent.Bootstrap().SameCluster(ctx, netip.AddrPortFrom(host, uint16(options.Default().PeerPort)).String())
 	}
 	if d.opt.Dev {
 		cfg.LeaveTimeout = devLeave

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/agent/cluster/replica"
+	"github.com/raftlock/raftlock/agent/daemon/datadir"
 )
 
 // The Raft server of an agent can be stopped and started while the agent runs, as often as the
@@ -56,7 +57,7 @@ func TestRaftServerStartsAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = restart(func() error { return os.RemoveAll(filepath.Join(o.DataDir, "raft", "raft.db")) })
-	if !errors.Is(err, ErrIncomplete) {
+	if !errors.Is(err, datadir.ErrIncomplete) {
 		t.Errorf("start without the log: %v", err)
 	}
 	stop()

@@ -10,12 +10,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/daemon/datadir"
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
 const (
+	// restartCheckInterval is the interval between checks of the files.
+	restartCheckInterval = 2 * time.Second
 	// restartChecksToReport is how many checks in a row must find a fault before it is reported. That leaves about
 	// 5 s for replacing a file, or a certificate and then its key.
 	restartChecksToReport = 4
@@ -29,23 +32,30 @@ const (
 // loss just before the stop also blocks the next start. Raft must still run then: only a member marks its directory.
 // --dev skips that check, because the mark would bring back a directory that a script has just thrown away.
 func (d *Daemon) watchRestart(ctx context.Context) error {
-	owners := newOwnerWatch(d)
-	faults := func() []error { return append(d.reloadFaults(), owners.faults()...) }
+	owners := datadir.OwnerWatch{Dir: d.data, Tenant: d.agent == nil, AuditPath: d.opt.AuditPath, Unit: d.opt.UnitDirectories}
+	faults := func() []error { return append(d.reloadFaults(), owners.Faults()...) }
 	if d.agent == nil {
 		runWithGrace(ctx, lastCheckTimeout, func() { followFaults(ctx, faults, d.setRestartProblem) })
 		return nil
 	}
 	data := newDataWatch(d)
 	finished := runWithGrace(ctx, lastCheckTimeout, func() {
-		followFaults(ctx, func() []error { return append(faults(), data.checkAndMark()) }, d.setRestartProblem)
+		followFaults(ctx, func() []error { return append(faults(), data.CheckAndMark()) }, d.setRestartProblem)
 		if !d.opt.Dev {
-			_ = data.checkAndMark() // the next start reports the fault
+			_ = data.CheckAndMark() // the next start reports the fault
 		}
 	})
 	if !finished {
 		d.log.Warn("stopping without a last check of the data directory, whose disk does not answer", "path", d.opt.DataDir)
 	}
 	return nil
+}
+
+func newDataWatch(d *Daemon) *datadir.Watch {
+	return &datadir.Watch{
+		Dir: d.data, ServerID: d.agent.ServerID, IsMember: func() bool { return d.agent.Node() != nil }, Stores: d.raftStores.Load,
+		Unit: d.opt.UnitDirectories, Problems: &d.problems, Log: d.log,
+	}
 }
 
 // runWithGrace runs work, and reports whether it has finished. Once ctx has ended, it waits at most for grace, and
@@ -88,7 +98,7 @@ func followFaults(ctx context.Context, faults func() []error, changed func(text 
 		select {
 		case <-ctx.Done():
 			return
-		case <-chore.After(deletedCheckInterval):
+		case <-chore.After(restartCheckInterval):
 		}
 		text := describeFaults(faults())
 		inARow++
@@ -118,7 +128,7 @@ func describeFaults(faults []error) string {
 // start. The tenants' file and certificate have reports of their own.
 func (d *Daemon) reloadFaults() (faults []error) {
 	if d.agent == nil {
-		_, err := d.opt.token()
+		_, err := d.opt.Token()
 		faults = append(faults, err)
 	} else {
 		keys, certificate := d.trust.ReloadErrors()
@@ -131,7 +141,7 @@ func (d *Daemon) reloadFaults() (faults []error) {
 		}
 	}
 	if d.rules != nil {
-		faults = append(faults, d.rules.reloadError())
+		faults = append(faults, d.rules.ReloadError())
 	}
-	return append(faults, d.opt.exposedSecrets()...)
+	return append(faults, d.opt.ExposedSecrets()...)
 }

@@ -19,6 +19,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/telemetry"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
@@ -64,18 +65,8 @@ func TestFaultsFitIntoAStatus(t *testing.T) {
 	}
 }
 
-func TestPolicyErrorsQuoteNoSecret(t *testing.T) {
-	key := newKey(t)
-	for _, pasted := range []string{strings.TrimSpace(key[strings.Index(key, "rlk1:"):]), "rlt_" + rand.Text()} {
-		_, err := parsePolicy("policy.yaml", []string{"rules: [{who: " + pasted + ", may: [take]}]"}, nil)
-		if err == nil || !strings.Contains(err.Error(), pasted[:4]) || strings.Contains(err.Error(), pasted[5:15]) {
-			t.Errorf("got %v", err)
-		}
-	}
-}
-
 // withCertificate gives the agent a self-signed certificate, which is its own CA.
-func withCertificate(t *testing.T, o *Options, end time.Time) {
+func withCertificate(t *testing.T, o *options.Options, end time.Time) {
 	t.Helper()
 	public, private, _ := ed25519.GenerateKey(nil)
 	template := &x509.Certificate{NotBefore: end.Add(-time.Hour), NotAfter: end, DNSNames: []string{"agent.test"}}
@@ -104,7 +95,7 @@ func withMetrics(t *testing.T) *telemetry.Telemetry {
 }
 
 // running is like start, but returns the daemon too. The end of the test stops it, unless stop was called.
-func running(t *testing.T, o Options) (d *Daemon, stop func()) {
+func running(t *testing.T, o options.Options) (d *Daemon, stop func()) {
 	t.Helper()
 	d, err := Open(o)
 	if err != nil {
@@ -133,7 +124,7 @@ func rename(t *testing.T, from, to string) {
 }
 
 // awaitRestartProblem waits until the status names all the parts, and checks that only the alert changes with it.
-func awaitRestartProblem(t *testing.T, o Options, parts ...string) {
+func awaitRestartProblem(t *testing.T, o options.Options, parts ...string) {
 	t.Helper()
 	awaitStatus(t, o, "that a restart would fail", func(st raftlock.Status) bool {
 		lacks := func(part string) bool { return !strings.Contains(st.Doing, part) }
@@ -151,9 +142,9 @@ func TestReloadedFilesThatWouldFailAStart(t *testing.T) {
 	server, pins := withTenantPort(t)
 	withCertificate(t, &server, time.Now().Add(time.Hour))
 	tenant := alone(t)
-	tenant.Dev, tenant.Role, tenant.ServerPins, tenant.TokenFile = false, RoleTenant, pins, filepath.Join(t.TempDir(), "token")
+	tenant.Dev, tenant.Role, tenant.ServerPins, tenant.TokenFile = false, options.RoleTenant, pins, filepath.Join(t.TempDir(), "token")
 	write(t, tenant.TokenFile, "token")
-	for _, o := range []*Options{&server, &tenant} {
+	for _, o := range []*options.Options{&server, &tenant} {
 		o.PolicyFile, o.Telemetry = filepath.Join(t.TempDir(), "policy.yaml"), withMetrics(t)
 		write(t, o.PolicyFile, "rules: [{who: anyone, may: [take, read]}]")
 	}
@@ -183,4 +174,28 @@ func TestReloadedFilesThatWouldFailAStart(t *testing.T) {
 	awaitRestartProblem(t, tenant, tenant.TokenFile+" has no token of tenant shop")
 	write(t, server.TenantPort.File, fmt.Sprintf("tenants: {shop: {tokens: [%q, %q]}}", tenants.Hash("token"), tenants.Hash("${TOKEN}")))
 	awaitStatus(t, tenant, "that it is healthy", isHealthy)
+}
+
+func TestRunningAgentReportsAnExposedKey(t *testing.T) {
+	needs.Slow(t)
+	t.Parallel()
+	o := alone(t)
+	dir, err := os.MkdirTemp("/tmp", "rl") // TMPDIR may be private
+	succeed(t, err, os.Chmod(dir, 0o755))
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	o.KeyFile, o.Telemetry = filepath.Join(dir, "secret"), withMetrics(t)
+	write(t, o.KeyFile, newKey(t))
+	running(t, o)
+	awaitStatus(t, o, "that it is healthy", isHealthy)
+	succeed(t, os.Chmod(o.KeyFile, 0o644))
+	awaitRestartProblem(t, o, o.KeyFile+": every user")
+	succeed(t, os.Chmod(o.KeyFile, 0o600))
+	awaitStatus(t, o, "that it is healthy", isHealthy)
+}
+
+func succeed(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
 }

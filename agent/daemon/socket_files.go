@@ -6,9 +6,13 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/raftlock/raftlock/internal/chore"
 )
+
+// socketCheckInterval is the interval between checks for deleted sockets.
+const socketCheckInterval = 2 * time.Second
 
 // socketFile is the file of a socket on which the agent listens.
 type socketFile struct {
@@ -42,7 +46,7 @@ func (d *Daemon) watchSockets(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-chore.After(deletedCheckInterval):
+		case <-chore.After(socketCheckInterval):
 		}
 		d.sockets = slices.DeleteFunc(d.sockets, func(f socketFile) bool {
 			deleted := f.deleted()

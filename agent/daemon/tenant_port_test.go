@@ -15,13 +15,14 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/trust"
 )
 
 // withTenantPort returns the options of a lone server that accepts the token "token", and its pin.
-func withTenantPort(t *testing.T) (Options, trust.Pins) {
+func withTenantPort(t *testing.T) (options.Options, trust.Pins) {
 	t.Helper()
 	o, dir := alone(t), t.TempDir()
 	public, private, _ := ed25519.GenerateKey(nil)
@@ -31,7 +32,7 @@ func withTenantPort(t *testing.T) (Options, trust.Pins) {
 	}
 	key, _ := x509.MarshalPKCS8PrivateKey(private)
 	o.KeyFile = filepath.Join(dir, "cluster.key")
-	o.TenantPort = TenantPortOptions{File: filepath.Join(dir, "tenants.yaml"), Listen: "127.0.0.1:0", Cert: filepath.Join(dir, "crt"), Key: filepath.Join(dir, "key")}
+	o.TenantPort = options.TenantPort{File: filepath.Join(dir, "tenants.yaml"), Listen: "127.0.0.1:0", Cert: filepath.Join(dir, "crt"), Key: filepath.Join(dir, "key")}
 	write(t, o.KeyFile, newKey(t))
 	write(t, o.TenantPort.File, fmt.Sprintf("tenants: {shop: {tokens: [%q]}}", tenants.Hash("token")))
 	write(t, o.TenantPort.Cert, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})))
@@ -42,15 +43,15 @@ func withTenantPort(t *testing.T) (Options, trust.Pins) {
 func TestTenantPortOptions(t *testing.T) {
 	t.Setenv("KUBERNETES_SERVICE_HOST", "")
 	valid, _ := withTenantPort(t)
-	for want, change := range map[string]func(*Options){
-		"--tenants-file needs --key-file": func(o *Options) { o.KeyFile = "" },
-		"no --insecure-plaintext":         func(o *Options) { o.InsecurePlaintext = true },
-		"--tenants-file is missing":       func(o *Options) { o.TenantPort.File = "" },
-		"crt:1: expected lines":           func(o *Options) { o.TenantPort.File = o.TenantPort.Cert },
-		`--tenants-listen "7953"`:         func(o *Options) { o.TenantPort.Listen = "7953" },
-		"raftlock tenant cert":            func(o *Options) { o.TenantPort.Key = "" },
-		"--tenants-key " + valid.KeyFile:  func(o *Options) { o.TenantPort.Key = o.KeyFile },
-		"only in a Kubernetes pod":        func(o *Options) { o.TenantPort.Audience = "raftlock" },
+	for want, change := range map[string]func(*options.Options){
+		"--tenants-file needs --key-file": func(o *options.Options) { o.KeyFile = "" },
+		"no --insecure-plaintext":         func(o *options.Options) { o.InsecurePlaintext = true },
+		"--tenants-file is missing":       func(o *options.Options) { o.TenantPort.File = "" },
+		"crt:1: expected lines":           func(o *options.Options) { o.TenantPort.File = o.TenantPort.Cert },
+		`--tenants-listen "7953"`:         func(o *options.Options) { o.TenantPort.Listen = "7953" },
+		"raftlock tenant cert":            func(o *options.Options) { o.TenantPort.Key = "" },
+		"--tenants-key " + valid.KeyFile:  func(o *options.Options) { o.TenantPort.Key = o.KeyFile },
+		"only in a Kubernetes pod":        func(o *options.Options) { o.TenantPort.Audience = "raftlock" },
 	} {
 		o := valid
 		if change(&o); !strings.Contains(fmt.Sprint(o.Validate()), want) {

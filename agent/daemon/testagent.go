@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	"github.com/raftlock/raftlock/agent/faults"
 )
 
@@ -26,9 +27,9 @@ const (
 // on in with one line. opt must be for --dev.
 //
 // If ctx ends first, one goroutine still reads from in after RunTest has returned.
-func RunTest(ctx context.Context, opt Options, in io.Reader, out io.Writer) error {
+func RunTest(ctx context.Context, opt options.Options, in io.Reader, out io.Writer) error {
 	reached := make(chan struct{})
-	opt.test, opt.Reached = true, func() { close(reached) }
+	opt.Test, opt.Reached = true, func() { close(reached) }
 	d, err := Open(opt)
 	if err != nil {
 		return err

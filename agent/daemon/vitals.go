@@ -22,7 +22,7 @@ const (
 
 // host returns the measurements of this host.
 func (d *Daemon) host() vitals.Host {
-	h := vitals.Host{Write: d.data.touch, Space: d.disk().Space, TryFiles: d.disk().TryFiles}
+	h := vitals.Host{Write: d.data.Touch, Space: d.disk().Space, TryFiles: d.disk().TryFiles}
 	if !d.opt.Dev { // it has nobody to compare itself with
 		h.CPUDelay = func(ctx context.Context) time.Duration { return cpuDelay(ctx, cpuTime) }
 	}
@@ -31,15 +31,7 @@ func (d *Daemon) host() vitals.Host {
 
 // disk returns the disk of Raft's stores.
 func (d *Daemon) disk() hraft.Disk {
-	return hraft.Disk{Dir: d.data.raft(), SizeMax: int64(d.opt.DataDirSize)}
-}
-
-// touch overwrites and syncs one byte of the lock file, whose content is unused. That costs what a sync of a vote costs.
-func (d *dataDir) touch() error {
-	if _, err := d.lock.WriteAt([]byte{'\n'}, 0); err != nil {
-		return err
-	}
-	return syncData(d.lock)
+	return hraft.Disk{Dir: d.data.RaftDir(), SizeMax: int64(d.opt.DataDirSize)}
 }
 
 // cpuDelay returns the longest time that this process waits for cpuSample of CPU time, in about 1.5 s.

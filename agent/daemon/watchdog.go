@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/raftlock/raftlock/api/health"
@@ -119,4 +120,14 @@ func (d *Daemon) nameOf(serverID string) string {
 		}
 	}
 	return serverID
+}
+
+// notify sends a state to the service manager, and logs a failure.
+func (d *Daemon) notify(state string) {
+	if d.opt.Notify == nil {
+		return
+	}
+	if err := d.opt.Notify(state); err != nil {
+		d.log.Warn("the service manager could not be notified", "state", state, slog.Any("error", err))
+	}
 }

@@ -5,11 +5,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
 // statusWith waits until an agent's status has this text, and returns it.
-func statusWith(t *testing.T, o Options, text string) (s raftlock.Status) {
+func statusWith(t *testing.T, o options.Options, text string) (s raftlock.Status) {
 	t.Helper()
 	client, err := raftlock.NewClient(raftlock.WithSocket(o.Socket))
 	if err != nil {
@@ -26,14 +27,14 @@ func statusWith(t *testing.T, o Options, text string) (s raftlock.Status) {
 }
 
 // inPlaintext returns the options of an agent that works with others, without a key.
-func inPlaintext(t *testing.T) Options {
+func inPlaintext(t *testing.T) options.Options {
 	o := alone(t)
 	o.InsecurePlaintext = true
 	return o
 }
 
 func TestStatusNamesWrongSettings(t *testing.T) {
-	waiting := func(name string, expect int, join ...string) Options {
+	waiting := func(name string, expect int, join ...string) options.Options {
 		o := inPlaintext(t)
 		o.Dev, o.Name, o.Expect, o.Join = false, name, expect, join
 		return o
@@ -60,9 +61,9 @@ func TestStatusNamesAnotherInitial(t *testing.T) {
 
 // An agent that could never start a cluster blames its --join while it finds nobody, and its setting only afterwards.
 func TestStatusOfAJoinerBeginsWithTheJoin(t *testing.T) {
-	for setting, change := range map[string]func(*Options){
-		"--role is forwarder":                func(o *Options) { o.Role = RoleForwarder },
-		"--initial does not name this agent": func(o *Options) { o.Initial = []string{"x", "y", "z"} },
+	for setting, change := range map[string]func(*options.Options){
+		"--role is forwarder":                func(o *options.Options) { o.Role = options.RoleForwarder },
+		"--initial does not name this agent": func(o *options.Options) { o.Initial = []string{"x", "y", "z"} },
 	} {
 		t.Run(setting, func(t *testing.T) {
 			o := inPlaintext(t)

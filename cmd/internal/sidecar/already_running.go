@@ -6,14 +6,15 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/agent/daemon/datadir"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	"github.com/raftlock/raftlock/internal/shell"
 )
 
 // alreadyRunning adds advice to the error when another --dev agent uses the same directory,
 // as after a second "make run".
-func alreadyRunning(err error, opt daemon.Options) error {
-	if !opt.Dev || !errors.Is(err, daemon.ErrInUse) {
+func alreadyRunning(err error, opt options.Options) error {
+	if !opt.Dev || !errors.Is(err, datadir.ErrInUse) {
 		return err
 	}
 	text := fmt.Sprintf("an agent started with --dev is running already. To use it:\n\n"+

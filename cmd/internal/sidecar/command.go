@@ -16,6 +16,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/agent/daemon/address"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	"github.com/raftlock/raftlock/cmd/internal/output"
 	"github.com/raftlock/raftlock/cmd/internal/version"
 	"github.com/raftlock/raftlock/internal/shell"
@@ -30,7 +32,7 @@ const (
 
 // flags holds the settings from the command line, the environment variables and the file.
 type flags struct {
-	opt       daemon.Options
+	opt       options.Options
 	devDir    string
 	test      bool
 	logLevel  string
@@ -44,7 +46,7 @@ type flags struct {
 	warnings []string
 }
 
-func newFlags() *flags { return &flags{opt: daemon.DefaultOptions(), origins: origins{}} }
+func newFlags() *flags { return &flags{opt: options.Default(), origins: origins{}} }
 
 // newCommand returns the command with the environment of this process.
 func newCommand() *cobra.Command {
@@ -132,7 +134,7 @@ Exit status: 0 stopped by a signal; 1 failure; 64 usage error.`,
 // completions registers shell completions for flag values. The default would be file names.
 func completions(cmd *cobra.Command) {
 	words := map[string][]string{
-		"role":        {daemon.RoleAuto, daemon.RoleForwarder, daemon.RoleTenant},
+		"role":        {options.RoleAuto, options.RoleForwarder, options.RoleTenant},
 		"expect":      {"1", "3", "5"},
 		"log-level":   {"debug", "info", "warn", "error"},
 		"log-format":  {formatText, formatJSON},
@@ -255,7 +257,7 @@ func (f *flags) run(cmd *cobra.Command) error {
 		return nil
 	case errors.Is(err, daemon.ErrStartAgain) && inContainer():
 		return failure{fmt.Errorf("%w to switch this host to the recovered cluster", errRestartInPlace)}
-	case errors.Is(err, daemon.ErrNewAddress) && !underSystemd(opt):
+	case errors.Is(err, address.ErrChanged) && !underSystemd(opt):
 		return failure{errors.Join(err, errRestartInPlace)}
 	default:
 		in := installation{
@@ -289,7 +291,7 @@ func (f *flags) applyDev(s *pflag.FlagSet) error {
 	if err != nil {
 		return err
 	}
-	dev := daemon.DevOptions(dir)
+	dev := options.Dev(dir)
 	for name, value := range map[string]string{
 		"data-dir": dev.DataDir, "socket": dev.Socket, "admin-socket": dev.AdminSocket, "expect": strconv.Itoa(dev.Expect),
 		"gossip-port": strconv.Itoa(dev.GossipPort), "peer-port": strconv.Itoa(dev.PeerPort),
@@ -370,7 +372,7 @@ func raftlockPath() string {
 }
 
 // printNextCommands prints getting-started commands for --dev.
-func printNextCommands(w io.Writer, o daemon.Options) {
+func printNextCommands(w io.Writer, o options.Options) {
 	page := ""
 	if o.HTTP != "" {
 		page = "Its page: http://" + o.HTTP + "\n"

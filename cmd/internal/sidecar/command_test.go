@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 )
 
 func parse(t *testing.T, environment map[string]string, args ...string) (*flags, *pflag.FlagSet, error) {
@@ -40,7 +40,7 @@ func TestFlagsCountMoreThanVariables(t *testing.T) {
 	}
 	o := f.opt
 	if o.Name != "flag" || o.DataDir != "/v" || strings.Join(o.Join, " ") != "a b:1" || o.Expect != 3 ||
-		o.ElectionTimeout != 2*time.Second || !o.InsecurePlaintext || o.Role != daemon.RoleAuto {
+		o.ElectionTimeout != 2*time.Second || !o.InsecurePlaintext || o.Role != options.RoleAuto {
 		t.Errorf("%+v", o)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"os"
 
-	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 )
 
 // errRestartInPlace makes the agent re-exec itself. After a recovery, exiting would stop the container, and
@@ -14,7 +14,7 @@ import (
 var errRestartInPlace = errors.New("restarting the agent")
 
 // underSystemd reports whether the agent has sockets from systemd, which it would lose in a re-exec.
-func underSystemd(opt daemon.Options) bool {
+func underSystemd(opt options.Options) bool {
 	return opt.Notify != nil || opt.AppListener != nil || opt.AdminListener != nil
 }
 

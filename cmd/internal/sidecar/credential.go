@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 )
 
 // credentialsVariable names the directory in which a service manager puts the credentials of a
@@ -24,7 +24,7 @@ const keyCredential = "raftlock.key"
 // systemd leaves the credential out on hosts that have no key.
 func (f *flags) useCredential(s *pflag.FlagSet, env map[string]string) error {
 	flag, directory := s.Lookup("key-file"), env[credentialsVariable]
-	if directory == "" || flag.Changed || f.opt.Role == daemon.RoleTenant {
+	if directory == "" || flag.Changed || f.opt.Role == options.RoleTenant {
 		return nil
 	}
 	path := filepath.Join(directory, keyCredential)

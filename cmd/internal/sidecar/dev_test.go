@@ -10,7 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/agent/daemon/datadir"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 )
 
 // "make run" prints the next commands to type, and no log lines that would push them off
@@ -57,10 +58,10 @@ func TestDevIsQuietAndHelpsASecondOne(t *testing.T) {
 }
 
 func TestPrintedCommandsQuotePaths(t *testing.T) {
-	opt := daemon.Options{Dev: true, Socket: "/my work!/$5", AdminSocket: "/it's"}
+	opt := options.Options{Dev: true, Socket: "/my work!/$5", AdminSocket: "/it's"}
 	var next strings.Builder
 	printNextCommands(&next, opt)
-	for _, text := range []string{next.String(), alreadyRunning(daemon.ErrInUse, opt).Error()} {
+	for _, text := range []string{next.String(), alreadyRunning(datadir.ErrInUse, opt).Error()} {
 		if !strings.Contains(text, `RAFTLOCK_SOCKET='/my work!/$5'`) || !strings.Contains(text, `RAFTLOCK_ADMIN_SOCKET='/it'\''s'`) {
 			t.Error(text)
 		}

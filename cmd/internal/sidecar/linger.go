@@ -17,7 +17,7 @@ const (
 	shutdownLinger = 10 * time.Second
 )
 
-// newLinger returns the function for daemon.Options.AwaitHolders. An ordinary stop or restart does
+// newLinger returns the function for options.Options.AwaitHolders. An ordinary stop or restart does
 // not wait, because the holders keep running.
 func newLinger() func() time.Duration {
 	shutdown := make(chan os.Signal, 1)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/agent/daemon/datadir"
 )
 
 // resolvePaths expands "~" and resolves relative paths in all path settings.
@@ -68,8 +68,8 @@ func (f *flags) resolveDataDir(s *pflag.FlagSet, file string) error {
 	if err == nil {
 		meant, err = f.absolutePath("data-dir", file, path)
 	}
-	old, oldErr := daemon.HoldsState(before)
-	current, currentErr := daemon.HoldsState(meant)
+	old, oldErr := datadir.HoldsState(before)
+	current, currentErr := datadir.HoldsState(meant)
 	switch failure := cmp.Or(currentErr, oldErr); {
 	case err == nil && meant == before:
 		if relative && origin == variable("data-dir") {

@@ -7,12 +7,12 @@ import (
 	"log/slog"
 	"os"
 
-	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 )
 
 // supported returns an error unless the agent is for development. On macOS, a write
 // that the agent takes for durable may still be in the drive's cache.
-func supported(opt daemon.Options) error {
+func supported(opt options.Options) error {
 	if !opt.Dev {
 		return errors.New("on macOS, the agent is for development only: give --dev or --test. A real cluster needs Linux")
 	}

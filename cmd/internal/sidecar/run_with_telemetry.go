@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	"github.com/raftlock/raftlock/agent/local/audit"
 	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/telemetry"
@@ -14,7 +15,7 @@ import (
 
 // runWithTelemetry runs an agent with its telemetry and its audit log. The telemetry is shut
 // down after the agent, because the last spans are about the agent's stop.
-func runWithTelemetry(ctx context.Context, opt daemon.Options, auditLog string) (err error) {
+func runWithTelemetry(ctx context.Context, opt options.Options, auditLog string) (err error) {
 	if agentOutputs != nil {
 		opt.Log = agentOutputs.log(opt.Log)
 	}

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 )
 
 // A package's upgrade relies on the check to find what would keep the service from starting.
@@ -69,7 +69,7 @@ func TestCheckTestsTheKeyAgainstTheUnitsGroup(t *testing.T) {
 	expect := func(when string, unitsGroup int, refused bool) {
 		t.Helper()
 		put("etc/systemd/system/raftlock.socket", "[Socket]\nListenStream="+root+"/moved.sock\nSocketGroup="+strconv.Itoa(unitsGroup)+"\n")
-		f := &flags{opt: daemon.DefaultOptions()}
+		f := &flags{opt: options.Default()}
 		f.opt.KeyFile = keyFile
 		err := errors.Join(f.useUnitsSocket(defaultFile), f.opt.Validate())
 		if strings.Contains(fmt.Sprint(err), "every application in the socket's group") != refused {

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	"github.com/raftlock/raftlock/cmd/internal/version"
 )
 
@@ -47,7 +48,7 @@ func (f *flags) runTest(cmd *cobra.Command) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, asFailure(os.RemoveAll(dir))) }()
-	opt := daemon.DevOptions(dir)
+	opt := options.Dev(dir)
 	opt.Name, opt.Version, opt.Log, opt.PolicyFile = "test", version.Get().Version, log, f.opt.PolicyFile
 	opt.LimitRate, opt.LimitBurst, opt.LimitConcurrent = f.opt.LimitRate, f.opt.LimitBurst, f.opt.LimitConcurrent
 	if err := opt.Validate(); err != nil {

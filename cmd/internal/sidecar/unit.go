@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 )
 
 // systemdRoot is the directory below which systemd's files are. Tests replace it.
@@ -60,7 +60,7 @@ func readUnit(unit string) unitSettings {
 // isForUnit reports whether the settings are for the agent that systemd runs. Those that name another socket are
 // for another agent, unless they are in the service's own settings file.
 func (f *flags) isForUnit(settingsFile string) bool {
-	return !f.opt.Dev && (isDefaultFile(settingsFile) || f.opt.Socket == daemon.DefaultOptions().Socket || f.opt.Socket == readUnit(socketUnit).last("ListenStream"))
+	return !f.opt.Dev && (isDefaultFile(settingsFile) || f.opt.Socket == options.Default().Socket || f.opt.Socket == readUnit(socketUnit).last("ListenStream"))
 }
 
 // isDefaultFile reports whether path is the service's own settings file, however it is spelled.

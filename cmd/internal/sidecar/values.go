@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/raftlock/raftlock/agent/daemon"
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	"github.com/raftlock/raftlock/internal/typed"
 )
 
@@ -55,9 +55,9 @@ func readerFor(f *pflag.Flag) func(string) (string, error) {
 			d, err := typed.Duration(text)
 			return d.String(), err
 		}
-	case new(daemon.Delay).Type():
+	case new(options.Delay).Type():
 		return readDurationOrOff
-	case new(daemon.Limit).Type():
+	case new(options.Limit).Type():
 		return readIntOrOff
 	}
 	if change := spellings[f.Name]; change != nil {
