@@ -135,7 +135,7 @@ func (c *Client) runAcquire(ctx, inQueue context.Context, want *command.PlainAcq
 	nameLock(spans, want)
 	w.timeline = c.beginTimeline(ctx, spans, w.asked)
 	r, err := c.acquire(ctx, inQueue, w, spans)
-	c.measureAcquire(ctx, w, r, err)
+	c.trackAcquire(ctx, w, r, err)
 	endSpans(spans, r.Result, err)
 	return r, err
 }

@@ -9,6 +9,7 @@
 //     until the lock is granted or the caller gives up (design section 6 and decision 0015).
 //   - names.go gives each acquire and each wait its id in the Raft log, and cancel.go cancels waits.
 //   - release.go keeps a release whose caller has gone from ending a later hold.
+//   - holds.go lists the holds that were acquired or renewed here, for which a drain waits. track.go fills that list.
 //
 // From cluster version 5, a release with the token of an exclusive hold or a permit cannot end a later
 // hold, and is not dropped. The rest of this comment is about other releases.
