@@ -25,17 +25,20 @@ func Parse(path, content string) (*Walker, *yaml.Node, error) {
 	docs, err := documents(text)
 	switch {
 	case err != nil:
-		w.Fail(&yaml.Node{Line: w.lineOf(err)}, "this is not valid YAML (%s): write key: value, indent with spaces, and put quotes around a value with characters such as * ? @ or %%",
-			notTheReason.ReplaceAllString(err.Error(), ""))
+		line := w.lineOf(err)
+		reason := notTheReason.ReplaceAllString(err.Error(), "")
+		// The cause may be in an earlier line: a no-break space after a colon makes a key the start of a value.
+		return nil, nil, fmt.Errorf("%s:%d: this is not valid YAML (%s)%s", path, line, reason, syntaxAdvice+w.invisible(1, line))
 	case len(docs) == 0:
 		return w, &yaml.Node{Kind: yaml.MappingNode}, nil
 	case len(docs) == 1:
 		return w, docs[0].Content[0], nil
-	default:
-		w.Fail(docs[1], "a second document begins: put everything into one YAML document, without ---")
 	}
+	w.Fail(docs[1], "a second document begins: put everything into one YAML document, without ---")
 	return nil, nil, w.Err()
 }
+
+const syntaxAdvice = ": write key: value, align the keys, delete other text such as ```, and put quotes around a value with characters such as * ? @ or %"
 
 // notTheReason matches the line number in the parser's errors, and an anchor's name, which may be a secret.
 var notTheReason = regexp.MustCompile(`^yaml: (line \d+: )?| '.*' referenced$`)
@@ -59,8 +62,8 @@ func documents(text string) (docs []*yaml.Node, err error) {
 // lineOf returns the first line at which the file has the parser's error. The parser itself names no
 // line for some errors, and for others the start of the enclosing block.
 func (w *Walker) lineOf(whole error) int {
-	return sort.Search(len(w.lines), func(count int) bool {
-		_, err := documents(strings.Join(w.lines[:count], "\n") + "\n")
+	return 1 + sort.Search(len(w.lines)-1, func(last int) bool {
+		_, err := documents(strings.Join(w.lines[:last+1], "\n") + "\n")
 		return err != nil && err.Error() == whole.Error()
 	})
 }

@@ -37,10 +37,18 @@ func (w *Walker) Fail(n *yaml.Node, format string, args ...any) {
 	if w.key != "" {
 		err = fmt.Errorf("%s: %w", shown(w.key), err)
 	}
-	if i := strings.IndexFunc(w.lines[line-1], func(r rune) bool { return !unicode.IsPrint(r) }); i >= 0 {
-		err = fmt.Errorf("%w. The line has a tab or another invisible character, %+.1q: use plain spaces", err, w.lines[line-1][i:])
+	w.errs = append(w.errs, fmt.Errorf("%s:%d: %w%s", w.path, line, err, w.invisible(line, line)))
+}
+
+// invisible returns a sentence about the last invisible character in the lines first to last, or "".
+func (w *Walker) invisible(first, last int) string {
+	for line := last; line >= first; line-- {
+		text := w.lines[line-1]
+		if i := strings.LastIndexFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }); i >= 0 {
+			return fmt.Sprintf(". Line %d has a tab or another invisible character, %+.1q: use plain spaces", line, text[i:])
+		}
 	}
-	w.errs = append(w.errs, fmt.Errorf("%s:%d: %w", w.path, line, err))
+	return ""
 }
 
 // shown returns a key for an error, escaped and without what may be a secret, as in token=SECRET.

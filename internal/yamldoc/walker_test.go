@@ -55,6 +55,7 @@ func TestErrorsNameTheLineAndNoSecret(t *testing.T) {
 	for file, want := range map[string][2]string{
 		"a:\n\tb: secret\n":            {"f:2: this is not valid YAML", `"\t"`},
 		"a: b\nb:\u00a0secret\n":       {"f:2: this is not valid YAML", `"\u00a0"`},
+		"a:\u00a0secret\n\nb: x\n":     {"f:3: this is not valid YAML", "Line 1 has"},
 		"a: x\n\nb: *secret\n":         {"f:3: this is not valid YAML", "unknown anchor"},
 		"#\na:\n  - x\n  - y\n b: z\n": {"f:5: this is not valid YAML"},
 		"a: b\nb: \x00\n":              {"f:2: the line is not UTF-8"},
