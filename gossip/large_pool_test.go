@@ -153,7 +153,8 @@ func newIPs(n int) (ips []string) {
 	return ips
 }
 
-// docs/limits.md has this test's figures for RAFTLOCK_AGENTS=250. That size needs 90 s of CPU time.
+// DESIGN.md in this directory has this test's figures for RAFTLOCK_AGENTS=250.
+// That size needs 90 s of CPU time.
 func TestLargePoolConverges(t *testing.T) {
 	text := os.Getenv("RAFTLOCK_AGENTS")
 	if text == "" {
@@ -193,7 +194,7 @@ func TestLargePoolConverges(t *testing.T) {
 	})
 }
 
-// docs/limits.md has these figures.
+// DESIGN.md in this directory has these figures.
 func TestPacketsOfJoinLists(t *testing.T) {
 	needs.Long(t)
 	const size = 30
