@@ -35,7 +35,7 @@ type slowCell struct {
 // slowFault hits a cluster whose disks have turned slow.
 type slowFault struct {
 	name string // of the subtest
-	text string // in docs/outages.md
+	text string // in README.md
 	idle bool   // nothing is written before the fault
 	hit  func(c *Cluster, leader *Member)
 }
@@ -95,8 +95,8 @@ func TestOutagesOnSlowDisks(t *testing.T) {
 	}
 }
 
-func TestOutagePageHasTheSlowDisks(t *testing.T) {
-	page, err := os.ReadFile("../docs/outages.md")
+func TestReadmeHasTheSlowDisks(t *testing.T) {
+	page, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func TestOutagePageHasTheSlowDisks(t *testing.T) {
 		table += fmt.Sprintf("\n| %d ms %s | %s | %v s |", cell.sync.Milliseconds(), where, cell.fault.text, cell.seconds)
 	}
 	if !strings.Contains(string(page), "\n\n"+table+"\n\n") {
-		t.Errorf("docs/outages.md must have this table:\n%s", table)
+		t.Errorf("sim/README.md must have this table:\n%s", table)
 	}
 }
 
