@@ -74,7 +74,12 @@ func (i *incarnation) connectTCP(ctx context.Context, addr string) (net.Conn, er
 		return nil, &net.OpError{Op: "dial", Err: err}
 	}
 	w.mu.Lock()
-	server := w.routes[addr].inc
+	host := w.routes[addr]
+	if host == nil { // the address was given up during the round trip
+		w.mu.Unlock()
+		return nil, syscall.ECONNRESET
+	}
+	server := host.inc
 	listener, forgets := server.listener, forgetsBetween(i.host, server.host)
 	w.mu.Unlock()
 	if listener == nil {
