@@ -29,7 +29,7 @@ var (
 		Cure: "see {manual}",
 	})
 	RivalOld = Rival.or("more than one cluster grants locks: this host is in the recovered cluster {own}, and the old cluster {other} has a leader too",
-		"if that does not stop within seconds, its status says why: see {manual}")
+		"if that does not stop within seconds, see {manual}")
 	RivalOther = Rival.or("more than one cluster grants locks: this host is in the recovered cluster {own}, and cluster {other}, from another recovery, has a leader too",
 		"choose one of them, and stop all agents of the other: see {manual}")
 	RivalDisowned = Rival.or("more than one cluster grants locks: this host is in the cluster {own}, which an administrator has kept, "+
