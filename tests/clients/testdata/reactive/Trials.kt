@@ -209,6 +209,12 @@ suspend fun mutexRefusesOtherCoroutines() {
   expect("nested locks outside a coroutine are refused", CompletableFuture.supplyAsync { isRefused(nested) }.await(), false)
   val beside = CompletableFuture.supplyAsync { mutex.withLock { CoroutineScope(Dispatchers.Unconfined).async { isRefused(mutex::lock) } } }
   expect("a coroutine that can outlast the holder is refused", beside.await().await(), true)
+  val later = CompletableFuture.supplyAsync {
+    val resume = CompletableDeferred<Unit>()
+    CoroutineScope(Dispatchers.Unconfined).launch { mutex.lock(); resume.await(); mutex.unlock() }
+    isRefused(mutex::lock).also { resume.complete(Unit) }
+  }
+  expect("a plain task on the thread of a suspended holder is refused", later.await(), true)
   expect("the lock is free", isFree("mutex"), true)
 }
 

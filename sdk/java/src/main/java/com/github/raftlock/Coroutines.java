@@ -3,8 +3,7 @@ package com.github.raftlock;
 import java.lang.StackWalker.StackFrame;
 
 /**
- * What this thread's stack shows of Kotlin's coroutines. It cannot show which one runs, and a look
- * at it is too slow for each lock.
+ * What this thread's stack shows of Kotlin's coroutines. It cannot show which one runs.
  */
 final class Coroutines {
   private static final StackWalker STACK = StackWalker.getInstance();

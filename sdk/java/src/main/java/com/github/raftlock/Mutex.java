@@ -23,7 +23,8 @@ import java.util.concurrent.locks.Condition;
  *
  * <p>Coroutines and reactive tasks share threads, so they need docs/reactive.md. Java cannot tell
  * Kotlin's coroutines apart. So one that locks a mutex which its thread holds gets an
- * IllegalStateException, unless it does so in its own work of {@link #runAndUnlock}.
+ * IllegalStateException, unless it does so in its own work of {@link #runAndUnlock}. So does any
+ * other task of a thread whose coroutine holds it.
  */
 public final class Mutex implements java.util.concurrent.locks.Lock {
   /** A timeout below this is raised for the first attempt, so that a free lock is granted. */
@@ -34,8 +35,9 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
   private final Client client;
   private final String name;
   private final Map<Thread, Map<String, Hold>> holds;
-  private final Failures failedTries = new Failures();
-  private final Failures failedWaits = new Failures();
+  private final Failures failedTries;
+  private final Failures failedWaits;
+  private final boolean forWork;
 
   /**
    * Logs the first of a run of failures with one reason. Spring's leader initiator polls with
@@ -58,6 +60,7 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
   /** A thread's hold. Unlocking it needs no memory, so a full heap cannot leave it behind. */
   static final class Hold {
     private final Lock lock;
+    private boolean ofCoroutine; // it may be suspended while other tasks use the thread
     private long count = 1;
     private boolean disowned; // the thread was told that it does not hold the lock
     private boolean logged;
@@ -72,6 +75,26 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
     this.client = client;
     this.name = name;
     this.holds = holds;
+    failedTries = new Failures();
+    failedWaits = new Failures();
+    forWork = false;
+  }
+
+  private Mutex(Mutex same) {
+    client = same.client;
+    name = same.name;
+    holds = same.holds;
+    failedTries = same.failedTries;
+    failedWaits = same.failedWaits;
+    forWork = true;
+  }
+
+  /**
+   * For adapters: returns this mutex for a lock that {@link #runAndUnlock} follows at once. No
+   * coroutine can be suspended with such a lock, so it needs no slow look at the stack.
+   */
+  public Mutex forWork() {
+    return new Mutex(this);
   }
 
   @Override
@@ -203,6 +226,7 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
   private boolean enter(Lock lock) {
     try {
       Hold hold = new Hold(lock);
+      hold.ofCoroutine = !forWork && Coroutines.isRunning();
       Hold lost = holdOrNull();
       if (lost != null) {
         if (!lost.logged) {
@@ -231,7 +255,7 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
     hold.lock.token(); // throws if it is lost
     // Work cannot suspend, so under it only a coroutine that runs inside it can be another one.
     boolean working = hold.lock.hold.work != null;
-    if (working ? Coroutines.isRunningInsideWork() : Coroutines.isRunning()) {
+    if (working ? Coroutines.isRunningInsideWork() : hold.ofCoroutine || Coroutines.isRunning()) {
       throw new IllegalStateException(
           this
               + " belongs to a thread, and this thread holds it already, perhaps for another"

@@ -72,7 +72,7 @@ public final class RaftLockRegistry implements ExpirableLockRegistry {
   public <T, E extends Throwable> T executeLocked(Object key, CheckedCallable<T, E> work)
       throws E, InterruptedException {
     Mutex mutex = obtain(key);
-    mutex.lockInterruptibly();
+    mutex.forWork().lockInterruptibly();
     return runAndUnlock(mutex, work);
   }
 
@@ -88,7 +88,7 @@ public final class RaftLockRegistry implements ExpirableLockRegistry {
       Object key, Duration wait, CheckedCallable<T, E> work)
       throws E, InterruptedException, TimeoutException {
     Mutex mutex = obtain(key);
-    if (!mutex.tryLock(wait.toMillis(), TimeUnit.MILLISECONDS)) {
+    if (!mutex.forWork().tryLock(wait.toMillis(), TimeUnit.MILLISECONDS)) {
       throw new TimeoutException(mutex + " was not granted in " + wait.toMillis() + " ms");
     }
     return runAndUnlock(mutex, work);
