@@ -166,7 +166,7 @@ func (c *Client) openOwnSession(ctx context.Context, t *callTrace, names []strin
 		t.useSession(s)
 		err = s.awaitOpen(ctx)
 	}
-	if refusal, ok := errors.AsType[*errorThatAlsoMatches](err); ok {
+	if refusal, ok := errors.AsType[*refusedOpenError](err); ok {
 		err = fmt.Errorf("open a session with %s: %w", c.cfg.where(), refusal.error) // without ErrSessionEnded
 	}
 	switch e, isError := errors.AsType[*Error](err); {
