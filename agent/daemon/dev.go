@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent"
 	"github.com/raftlock/raftlock/agent/faults"
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 const (
@@ -38,9 +39,7 @@ func (d *Daemon) adaptToDev(cfg *agent.Config) {
 // every part, it returns only when ctx ends.
 func (d *Daemon) hurry(ctx context.Context) error {
 	for began := time.Now(); d.opt.Dev && time.Since(began) < devHurryMax && !d.agent.Raft().Hurry(); {
-		select {
-		case <-time.After(devHurryInterval):
-		case <-ctx.Done():
+		if !sleep.For(ctx, devHurryInterval) {
 			return nil
 		}
 	}

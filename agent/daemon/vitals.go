@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/vitals"
 	"github.com/raftlock/raftlock/consensus/hraft"
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 const (
@@ -44,9 +45,7 @@ func cpuDelay(ctx context.Context, used func() (time.Duration, bool)) (longest t
 	before, ok := used()
 	for range naps {
 		due := time.Now().Add(nap)
-		select {
-		case <-time.After(nap):
-		case <-ctx.Done():
+		if !sleep.For(ctx, nap) {
 			return longest
 		}
 		now, _ := used()

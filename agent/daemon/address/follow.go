@@ -15,6 +15,7 @@ import (
 	"github.com/raftlock/raftlock/agent/daemon/datadir"
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 // ErrChanged is returned by Follower.Run when the interface or subnet of Settings.Bind has got another address.
@@ -41,9 +42,7 @@ func (s Settings) Await(ctx context.Context, log *slog.Logger) {
 	}
 	log.Warn("waiting for an address that matches --bind", "bind", s.Bind, "timeout", addressWait)
 	for began := time.Now(); pending() && time.Since(began) < addressWait; {
-		select {
-		case <-time.After(addressRetryInterval):
-		case <-ctx.Done():
+		if !sleep.For(ctx, addressRetryInterval) {
 			return
 		}
 	}

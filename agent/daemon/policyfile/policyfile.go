@@ -21,6 +21,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/policy"
 	"github.com/raftlock/raftlock/internal/filewatch"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/uds"
 )
@@ -236,13 +237,8 @@ func (f *File) Run(ctx context.Context) error {
 }
 
 func (f *File) followNames(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(f.pause()):
-			_ = f.use(ctx, nil) // only a new policy can be invalid
-		}
+	for sleep.For(ctx, f.pause()) {
+		_ = f.use(ctx, nil) // only a new policy can be invalid
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -39,12 +40,7 @@ func (s *Sidecar) unknownToken(use *linkpb.TenantUse) *finding.Finding {
 // followToken reads the login token until ctx ends. It has its own goroutine, so that a slow disk delays
 // no heartbeat.
 func (s *Sidecar) followToken(ctx context.Context) {
-	for {
-		select {
-		case <-time.After(tokenReadEvery):
-			_, _ = s.readToken() // the next login reports the error
-		case <-ctx.Done():
-			return
-		}
+	for sleep.For(ctx, tokenReadEvery) {
+		_, _ = s.readToken() // the next login reports the error
 	}
 }
