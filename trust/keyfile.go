@@ -13,6 +13,8 @@ import (
 	"io"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/raftlock/raftlock/internal/typed"
 )
 
 // A line of the key file is the prefix, followed by the secret and its CRC-32 in base64url. The
@@ -54,8 +56,7 @@ func NewLine(random io.Reader) (string, error) {
 func parse(file string) ([]clusterKey, error) {
 	var keys []clusterKey
 	lineOf := map[string]int{}
-	file = strings.TrimPrefix(file, "\ufeff") // a byte-order mark
-	for i, line := range strings.Split(file, "\n") {
+	for i, line := range strings.Split(typed.Text(file), "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		line = strings.TrimSpace(line)
 		if line == "" {
@@ -84,7 +85,7 @@ func parse(file string) ([]clusterKey, error) {
 func decode(line string) ([]byte, error) {
 	encoded, isKey := strings.CutPrefix(line, prefix)
 	switch {
-	case strings.Contains(line, "\x00"), !utf8.ValidString(line):
+	case strings.Contains(line, "\x00"), strings.ContainsRune(line, utf8.RuneError):
 		return nil, errors.New("is not UTF-8: save the file as UTF-8")
 	case !isKey:
 		return nil, fmt.Errorf("is not a key: a key begins with %s, and a comment with #", prefix)

@@ -55,7 +55,8 @@ func TestKeyFile(t *testing.T) {
 		{"two letters that changed places", swapped, nil, "line 1 has a typing error"},
 		{"a letter that no key has", a[:20] + "=" + a[21:], nil, "line 1 has a typing error"},
 		{"something else", a + "\nsecret", nil, "line 2 is not a key"},
-		{"UTF-16", "\xff\xfe#\x00", nil, "line 1 is not UTF-8"},
+		{"UTF-16", "\xff\xfe" + strings.Join(strings.Split(a+"\r\n", ""), "\x00") + "\x00", []string{id(1)}, ""},
+		{"damaged UTF-16", "\xff\xfer\x00l", nil, "line 1 is not UTF-8"},
 		{"UTF-32", "r\x00\x00\x00", nil, "line 1 is not UTF-8"},
 		{"another format", "rlk2" + a[4:], nil, "line 1 is not a key"},
 	} {

@@ -1,25 +1,19 @@
 package typed
 
 import (
-	"encoding/binary"
 	"strings"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
-// Text returns the content of a file as Unix tools would have saved it. It decodes UTF-16 with a byte
-// order mark, as PowerShell writes it, removes the mark, and ends lines with \n.
+// Text returns the content of a file or a request as Unix tools would have saved it. It decodes UTF-16
+// with a byte order mark, as PowerShell writes it, removes any mark, and ends lines with \n.
+//
+// Damaged UTF-16 becomes U+FFFD, and invalid UTF-8 stays as it is. The caller must refuse both.
 func Text(content string) string {
-	raw := []byte(content)
-	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		if len(raw) >= 2 && order.Uint16(raw) == 0xfeff {
-			units := make([]uint16, len(raw)/2)
-			for i := range units {
-				units[i] = order.Uint16(raw[2*i:])
-			}
-			content = string(utf16.Decode(units))
-		}
-	}
-	return lineEnds.Replace(strings.TrimPrefix(content, "\ufeff"))
+	text, _, _ := transform.String(unicode.BOMOverride(transform.Nop), content) // neither decoder fails
+	return lineEnds.Replace(text)
 }
