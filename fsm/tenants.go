@@ -1,9 +1,8 @@
 package fsm
 
 import (
-	"strings"
-
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/names"
 )
 
 // The state counts the memory of each tenant, so that a leader can enforce quotas. No result of Apply
@@ -18,11 +17,8 @@ const pairBytes = 32
 func (req *request) overhead() int64 { return RecordBytes + pairBytes*int64(len(req.metadata())) }
 
 // TenantOf returns the tenant of an identity such as "uid:1000@shop/web-1", or "" if the identity
-// is a host's. No release allows a slash in a host's name.
-func TenantOf(identity string) string {
-	agent := identity[strings.LastIndexByte(identity, '@')+1:]
-	return agent[:max(strings.IndexByte(agent, '/'), 0)]
-}
+// is a host's.
+func TenantOf(identity string) string { return names.SplitIdentity(identity).Tenant }
 
 // TenantBytes returns about how much memory a tenant's sessions, requests and kept locks take.
 func (s *State) TenantBytes(tenant string) int64 { return s.tenants[tenant] }

@@ -43,8 +43,8 @@ func TestFirstPageFindsEveryQueue(t *testing.T) {
 		{Filter{Contested: true, After: "x"}, []string{"y"}, ""},
 		{Filter{Contested: true, Prefix: "x"}, []string{"x"}, ""},
 	} {
-		if page, next := y.s.View().List(c.filter); !slices.Equal(names(page), c.want) || next != c.next {
-			t.Errorf("%+v: %v, next %q", c.filter, names(page), next)
+		if page, next := y.s.View().List(c.filter); !slices.Equal(listedNames(page), c.want) || next != c.next {
+			t.Errorf("%+v: %v, next %q", c.filter, listedNames(page), next)
 		}
 	}
 }

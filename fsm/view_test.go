@@ -23,7 +23,7 @@ func doing(t *testing.T, lines ...string) *story {
 	return y
 }
 
-func names(page []LockInfo) (out []string) {
+func listedNames(page []LockInfo) (out []string) {
 	for _, l := range page {
 		out = append(out, l.Lock)
 	}
@@ -80,8 +80,8 @@ func TestList(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			page, next := v.List(c.f)
-			if !slices.Equal(names(page), c.want) || next != c.next {
-				t.Errorf("got %v next %q, want %v next %q", names(page), next, c.want, c.next)
+			if !slices.Equal(listedNames(page), c.want) || next != c.next {
+				t.Errorf("got %v next %q, want %v next %q", listedNames(page), next, c.want, c.next)
 			}
 		})
 	}
@@ -98,7 +98,7 @@ func TestListScansInBounds(t *testing.T) {
 	for after := ""; ; pages++ {
 		page, next := s.View().List(Filter{Pattern: "nothing", After: after})
 		if len(page) > 0 {
-			t.Fatal(names(page))
+			t.Fatal(listedNames(page))
 		}
 		if next == "" {
 			break

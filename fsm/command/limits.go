@@ -1,5 +1,7 @@
 package command
 
+import "github.com/raftlock/raftlock/internal/names"
+
 // The limits are constants. They are not configuration, because every replica must come
 // to the same decision about a command. A limit can change only with the cluster's version,
 // as WaitsAndHoldsMax did. Sizes are in bytes, times in nanoseconds.
@@ -32,7 +34,7 @@ const (
 	SessionIDBytes  = 16
 	AcquireIDBytes  = 16
 	SecretHashBytes = 32
-	NameBytesMax    = 512
+	NameBytesMax    = names.BytesMax
 	BootIDBytesMax  = 128
 	// MetadataBytesMax limits the metadata of one acquire: the sum of all keys and
 	// values.

@@ -3,6 +3,8 @@ package command
 import (
 	"fmt"
 	"unicode/utf8"
+
+	"github.com/raftlock/raftlock/internal/names"
 )
 
 // Valid returns a message that says what is wrong with a command, or "" if nothing is.
@@ -321,27 +323,18 @@ func ValidName(lock string) string { return text("lock", lock) }
 func ValidNameAs(field, lock string) string { return text(field, lock) }
 
 func text(field, s string) string {
-	if s == "" {
-		return field + ": must be given"
-	}
-	return textOrNone(field, s)
-}
-
-// textOrNone validates an optional name. It hard-codes the control characters, because the tables
-// of package unicode can differ between Go versions, and all replicas must agree.
-func textOrNone(field, s string) string {
-	if len(s) > NameBytesMax {
-		return fmt.Sprintf("%s: must be at most %d bytes, but has %d", field, NameBytesMax, len(s))
-	}
-	if !utf8.ValidString(s) {
-		return field + ": must be UTF-8"
-	}
-	for _, r := range s {
-		if r < 0x20 || (r >= 0x7f && r < 0xa0) {
-			return fmt.Sprintf("%s: must not contain control characters, but has %U", field, r)
-		}
+	if complaint := names.Check(s); complaint != "" {
+		return field + ": " + complaint
 	}
 	return ""
+}
+
+// textOrNone validates an optional name.
+func textOrNone(field, s string) string {
+	if s == "" {
+		return ""
+	}
+	return text(field, s)
 }
 
 func validRaise(r *RaiseTokens) string {

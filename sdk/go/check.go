@@ -1,31 +1,24 @@
 package raftlock
 
 import (
-	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/names"
 )
 
 // These limits are the cluster's. The SDK checks them too, so that its errors can name the caller's
 // parameter. It also checks for valid UTF-8, which protobuf strings require.
 const (
-	nameBytesMax     = 512
 	metadataBytesMax = 4 << 10
 	permitsMax       = 4096
 )
 
 // checkName validates a lock name. Its errors omit the name, because the callers add it.
 func checkName(name string) error {
-	switch {
-	case len(name) == 0 || len(name) > nameBytesMax:
-		return invalid("the lock name must have 1 to %d bytes, got %d", nameBytesMax, len(name))
-	case !utf8.ValidString(name):
-		return invalid("the lock name must be valid UTF-8")
-	case strings.ContainsFunc(name, unicode.IsControl):
-		return invalid("the lock name must not contain control characters")
+	if complaint := names.Check(name); complaint != "" {
+		return invalid("the lock name %s", complaint)
 	}
 	return nil
 }

@@ -36,12 +36,12 @@ func TestBadArgumentsOfASession(t *testing.T) {
 			"permits (3) cannot be combined with a shared lock":                  errorOf(s.RLock(ctx, "a", WithPermits(3))),
 			"a minimum time (1s) cannot be combined with a shared lock":          errorOf(s.RLock(ctx, "a", WithHoldAtLeast(time.Second))),
 			"option 2 is nil": lock(WithPriority(1), nil),
-			"the metadata must have at most 4096 bytes, got 5001":                            lock(WithMetadata(map[string]string{"k": strings.Repeat("v", 5000)})),
-			`the metadata must be valid UTF-8, got "k": "\xff"`:                              lock(WithMetadata(map[string]string{"k": "\xff"})),
-			`lock "": invalid request: the lock name must have 1 to 512 bytes, got 0`:        errorOf(s.TryLock(ctx, "")),
-			`lock "b\n": invalid request: the lock name must not contain control characters`: errorOf(s.LockAll(ctx, []string{"a", "b\n"})),
-			"SetTTL: the TTL must be 200ms to 24h, got 10ns":                                 s.SetTTL(ctx, 10),
-			"SetTTL: the TTL must be 200ms to 24h, got 25h0m0s":                              s.SetTTL(ctx, 25*time.Hour),
+			"the metadata must have at most 4096 bytes, got 5001":                                            lock(WithMetadata(map[string]string{"k": strings.Repeat("v", 5000)})),
+			`the metadata must be valid UTF-8, got "k": "\xff"`:                                              lock(WithMetadata(map[string]string{"k": "\xff"})),
+			`lock "": invalid request: the lock name must be given`:                                          errorOf(s.TryLock(ctx, "")),
+			`lock "b\n": invalid request: the lock name must not contain control characters, but has U+000A`: errorOf(s.LockAll(ctx, []string{"a", "b\n"})),
+			"SetTTL: the TTL must be 200ms to 24h, got 10ns":                                                 s.SetTTL(ctx, 10),
+			"SetTTL: the TTL must be 200ms to 24h, got 25h0m0s":                                              s.SetTTL(ctx, 25*time.Hour),
 		})
 		synctest.Wait()
 		if sent := f.sent(); len(sent) != 1 {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/names"
 	"github.com/raftlock/raftlock/link"
 )
 
@@ -36,7 +37,7 @@ func (g *Guard) auditChanges(_ uint64, changes []fsm.Change) {
 		default:
 			continue
 		}
-		e.Agent = c.Identity[strings.LastIndexByte(c.Identity, '@')+1:]
+		e.Agent = names.SplitIdentity(c.Identity).Agent
 		g.cfg.Audit(e)
 	}
 }

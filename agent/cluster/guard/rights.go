@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/names"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -76,7 +77,7 @@ func (s *Sidecar) checkAgent(name string) *command.Result {
 
 // checkUser refuses a user of another agent. The user's name says which tenant has a session (fsm.TenantOf).
 func (s *Sidecar) checkUser(identity string) *command.Result {
-	return s.checkAgent(identity[strings.LastIndexByte(identity, '@')+1:])
+	return s.checkAgent(names.SplitIdentity(identity).Agent)
 }
 
 // checkSession refuses a command for a session that is not the tenant's.

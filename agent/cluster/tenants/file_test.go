@@ -75,7 +75,7 @@ func TestParseRefuses(t *testing.T) {
 		in("a: {locks: ['']}"):           "write locks: all",
 		in("a: {locks: [all]}"):          "write locks: all",
 		in("a: {locks: [a/*]}"):          "not patterns",
-		in(`a: {locks: ["a\n"]}`):        "no control characters",
+		in(`a: {locks: ["a\n"]}`):        "must not contain control characters",
 		in("a: {locks: [[a/]]}"):         "expected one value",
 		in("a:\n  b: {locks: a/b/}"):     `f:3: b: the prefix "a/b/" of b overlaps "a/" of a`,
 		in("ab:\n  b: {locks: a}"):       `the prefix "a" of b overlaps "ab/" of ab`,

@@ -41,7 +41,7 @@ func addKeys(to *api.StatusResponse, s Security, seen []Seen) {
 		}
 	}
 	for _, id := range ids {
-		to.Keys = append(to.Keys, &api.Key{Id: id, Missing: names(without(id, seen))})
+		to.Keys = append(to.Keys, &api.Key{Id: id, Missing: agentNames(without(id, seen))})
 	}
 	// Before the agent has a cluster, the status field Doing already names these join targets.
 	if len(s.ForeignTargets) > 0 && to.ClusterId != "" {
@@ -146,7 +146,7 @@ func without(id string, all []Seen) (missing []Seen) {
 	return missing
 }
 
-func names(all []Seen) (out []string) {
+func agentNames(all []Seen) (out []string) {
 	for _, a := range all {
 		out = append(out, a.Name)
 	}
@@ -157,4 +157,4 @@ func names(all []Seen) (out []string) {
 const namesMax = 5
 
 // some names up to namesMax agents for a message.
-func some(agents []Seen) string { return finding.Some(names(agents), namesMax) }
+func some(agents []Seen) string { return finding.Some(agentNames(agents), namesMax) }

@@ -3,11 +3,11 @@ package service
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/policy"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/names"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -117,7 +117,7 @@ func (s *API) KeptLocks(ctx context.Context) (found []KeptLock, err error) {
 // keptHere returns what is kept of one lock for this host's users: the lock, or some of its permits.
 func (s *API) keptHere(l *linkpb.LockInfo) (found []KeptLock) {
 	for _, h := range allHolders(l) {
-		user, _, _ := strings.Cut(h.Identity, "@")
+		user := names.SplitIdentity(h.Identity).User
 		if len(h.Holder.GetSession()) > 0 || h.Identity != s.a.Sessions().IdentityInLog(user) {
 			continue
 		}

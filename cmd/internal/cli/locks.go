@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlock/raftlock/cmd/internal/console"
+	"github.com/raftlock/raftlock/internal/names"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -215,8 +216,7 @@ func printLocks(w io.Writer, locks []raftlock.LockInfo) error {
 
 // agentOf returns the agent of a lock's holder. For a plain lock, that is where it was taken.
 func agentOf(l raftlock.LockInfo) string {
-	_, takenAt, _ := strings.Cut(l.User, "@")
-	return cmp.Or(l.Agent, takenAt)
+	return cmp.Or(l.Agent, names.SplitIdentity(l.User).Agent)
 }
 
 // isKept reports whether a lock is taken only for its minimum time. Stale reads and backups do not

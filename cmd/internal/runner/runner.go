@@ -8,10 +8,9 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/raftlock/raftlock/cmd/internal/console"
+	"github.com/raftlock/raftlock/internal/names"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -115,21 +114,13 @@ func (c *Config) Validate() error {
 	return errors.Join(wrong...)
 }
 
-// lockBytesMax is the cluster's limit on the length of a lock name.
-const lockBytesMax = 512
-
-// validName uses the same rules as the agent, so that a wrong name is reported even if
-// there is no agent.
+// validName reports a wrong name even if there is no agent.
 func validName(lock string) error {
-	switch {
-	case lock == "":
+	if lock == "" {
 		return errors.New("the lock name is empty; is a variable unset?")
-	case len(lock) > lockBytesMax:
-		return fmt.Errorf("the lock name must be at most %d bytes, got %d", lockBytesMax, len(lock))
-	case !utf8.ValidString(lock):
-		return fmt.Errorf("the lock name must be valid UTF-8, got %q", lock)
-	case strings.ContainsFunc(lock, unicode.IsControl):
-		return fmt.Errorf("the lock name must not contain control characters, such as a line break, got %q", lock)
+	}
+	if complaint := names.Check(lock); complaint != "" {
+		return fmt.Errorf("the lock name %.80q %s", lock, complaint)
 	}
 	return nil
 }
