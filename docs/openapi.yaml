@@ -6,7 +6,7 @@ info:
     Locks as JSON over HTTP/1.1, on the agent's Unix socket and at its `--http` address.
     Nothing renews a lock for you.
     [The manual](json.md) has examples.
-    Bodies are UTF-8 or UTF-16, with an optional byte-order mark. The agent also accepts spellings whose meaning is clear, such as `"requestId"`, `"version":"7"` and `"ttl":"5 minutes"`.
+    Bodies are UTF-8, or UTF-16 with a byte-order mark. UTF-8 may have one too. The agent also accepts spellings whose meaning is clear, such as `"requestId"`, `"version":"7"` and `"ttl":"5 minutes"`.
     Later versions may add fields to answers, and values to their enums.
   license: {name: MIT, identifier: MIT}
 servers:

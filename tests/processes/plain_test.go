@@ -192,7 +192,7 @@ func TestCurlMistakes(t *testing.T) {
 		{"too large", "/locks/acquire", []string{"--data", strings.Repeat(" ", 70<<10)}, 413, "INVALID", "send less"},
 		{"a parameter nobody knows", "/locks?colour=red", nil, 400, "INVALID", "the parameters are: prefix"},
 		{"a path nobody knows", "/lock/x", nil, 404, "NOT_FOUND", "the paths are /locks"},
-		{"control characters", "/locks/acquire", []string{"--data", `{"key":"x\ny","owner":"me","ttl":"30s"}`}, 400, "INVALID", "leave them out"},
+		{"control characters", "/locks/acquire", []string{"--data", `{"key":"x\ny","owner":"me","ttl":"30s"}`}, 400, "INVALID", "must not contain control characters"},
 		{"not held", "/locks/release", []string{"--data", `{"key":"nobody's","owner":"me"}`}, 409, "NOT_HELD", "stop the work that it protected"},
 	} {
 		t.Run(m.name, func(t *testing.T) {

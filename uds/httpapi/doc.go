@@ -14,7 +14,7 @@
 //     "a%2Fb" name the same lock, and "a//b" names another. (curl itself shortens
 //     "/../" unless it is called with --path-as-is.)
 //   - A body is accepted in the forms that people and programs write, if its meaning is
-//     clear: with a byte-order mark, in UTF-16, with "requestId" for "request_id" or
+//     clear: in UTF-8, in UTF-16 with a byte order mark, with "requestId" for "request_id" or
 //     "7" for 7. Anything else is refused as a whole, and the error names the field or
 //     the place and what to write. Examples are unknown and repeated fields, wrong
 //     types, and text after the object.

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"net/url"
@@ -11,6 +12,8 @@ import (
 	"unicode/utf8"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/names"
+	"github.com/raftlock/raftlock/internal/typed"
 )
 
 // withBareNames gives each field of a JSON object one spelling, such as "requestid".
@@ -22,7 +25,7 @@ func withBareNames(t *testing.T, body []byte) []byte {
 	}
 	renamed := make(map[string]json.RawMessage)
 	for field, value := range given {
-		renamed[bare(field)] = value
+		renamed[strings.ToLower(strings.NewReplacer("_", "", "-", "").Replace(field))] = value
 	}
 	body, err := json.Marshal(renamed)
 	if err != nil {
@@ -43,10 +46,12 @@ func FuzzParse(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		q, err := parse(body, acquireFields)
-		if err != nil {
+		var b acquireBody
+		if parse(body, &b) != nil {
 			return
 		}
+		q := b.request()
+		body = []byte(typed.Text(string(body)))
 		var plain struct {
 			Key       string            `json:"key"`
 			Owner     string            `json:"owner"`
@@ -62,24 +67,24 @@ func FuzzParse(f *testing.F) {
 		if err := json.Unmarshal(withBareNames(t, body), &plain); err != nil {
 			return // such as a quoted number, which encoding/json refuses
 		}
-		if q.key != plain.Key || q.owner != plain.Owner || q.requestID != plain.RequestID || q.priority != plain.Priority {
+		if q.Lock != plain.Key || q.Owner != plain.Owner || q.RequestId != plain.RequestID || q.Priority != plain.Priority {
 			t.Fatalf("%q is understood as %+v", body, q)
 		}
 		for k, v := range plain.Metadata {
-			if q.metadata[k] != v || strings.Contains(k+v, "\uFFFD") && !bytes.Contains(body, []byte("\uFFFD")) && !bytes.Contains(bytes.ToLower(body), []byte(`\ufffd`)) {
-				t.Fatalf("%q: metadata %q", body, q.metadata)
+			if q.Metadata[k] != v || strings.Contains(k+v, "\uFFFD") && !bytes.Contains(body, []byte("\uFFFD")) && !bytes.Contains(bytes.ToLower(body), []byte(`\ufffd`)) {
+				t.Fatalf("%q: metadata %q", body, q.Metadata)
 			}
 		}
-		for _, name := range []string{q.key, q.owner} {
-			if name == "" || len(name) > nameBytesMax || !utf8.ValidString(name) {
+		for _, name := range []string{q.Lock, cmp.Or(q.Owner, "none")} {
+			if name == "" || len(name) > names.BytesMax || !utf8.ValidString(name) {
 				t.Fatalf("%q has the name %q", body, name)
 			}
 			if strings.Contains(name, "\uFFFD") && !bytes.Contains(body, []byte("\uFFFD")) && !bytes.Contains(bytes.ToLower(body), []byte(`\ufffd`)) {
 				t.Fatalf("%q: a character was replaced in %q", body, name)
 			}
 		}
-		if q.ttl == nil || *q.ttl < uint64(ttlMin) || *q.ttl > uint64(ttlMax) {
-			t.Fatalf("%q has a TTL of %v", body, q.ttl)
+		if q.TtlNanos == nil || *q.TtlNanos < uint64(ttlMin) || *q.TtlNanos > uint64(ttlMax) {
+			t.Fatalf("%q has a TTL of %v", body, q.TtlNanos)
 		}
 	})
 }

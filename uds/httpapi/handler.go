@@ -162,18 +162,16 @@ func keyOf(r *http.Request) (string, error) {
 }
 
 func (h *Handler) acquire(w http.ResponseWriter, r *http.Request) {
-	q, err := decode(w, r, acquireFields)
+	var b acquireBody
+	err := decode(w, r, &b)
 	if err != nil {
 		refuse(w, err)
 		return
 	}
-	ask := &api.AcquireRequest{
-		Lock: q.key, Owner: q.owner, TtlNanos: q.ttl, WaitNanos: q.wait, Priority: q.priority,
-		Metadata: q.metadata, RequestId: q.requestID,
-	}
+	ask := b.request()
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(time.Duration(ask.GetWaitNanos()) + answerTimeout))
 	var a *api.AcquireResponse
-	if terms := q.terms(); terms == nil {
+	if terms := b.terms(); terms == nil {
 		a, err = h.c.API.Acquire(r.Context(), ask)
 	} else {
 		a, err = h.c.API.Take(r.Context(), &api.TakeRequest{Acquire: ask, Terms: terms})
@@ -182,22 +180,22 @@ func (h *Handler) acquire(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) renew(w http.ResponseWriter, r *http.Request) {
-	q, err := decode(w, r, renewFields)
-	if err != nil {
+	var b holdBody
+	if err := decode(w, r, &b); err != nil {
 		refuse(w, err)
 		return
 	}
-	a, err := h.c.API.Renew(r.Context(), &api.RenewRequest{Lock: q.key, Owner: q.owner, TtlNanos: q.ttl, Token: q.version})
+	a, err := h.c.API.Renew(r.Context(), &api.RenewRequest{Lock: b.Key, Owner: b.Owner, TtlNanos: b.TTL.nanos(), Token: uint64(orZero(b.Version))})
 	answerLock(w, a.GetLock(), err)
 }
 
 func (h *Handler) release(w http.ResponseWriter, r *http.Request) {
-	q, err := decode(w, r, releaseFields)
-	if err != nil {
+	var b holdBody
+	if err := decode(w, r, &b); err != nil {
 		refuse(w, err)
 		return
 	}
-	a, err := h.c.API.Release(r.Context(), &api.ReleaseRequest{Lock: q.key, Owner: q.owner, Token: q.version})
+	a, err := h.c.API.Release(r.Context(), &api.ReleaseRequest{Lock: b.Key, Owner: b.Owner, Token: uint64(orZero(b.Version))})
 	answerLock(w, a.GetLock(), err)
 }
 

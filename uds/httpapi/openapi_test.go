@@ -50,10 +50,18 @@ func TestOpenAPIHasEveryRoute(t *testing.T) {
 
 func TestOpenAPIHasEveryRequestField(t *testing.T) {
 	d := readOpenAPI(t)
-	for _, f := range []fields{acquireFields, renewFields, releaseFields} {
-		_, body := d.Content(d.Paths["/locks/"+f.verb]["post"].RequestBody)
-		sameNames(t, "fields of "+f.verb, body.Fields(), slices.Concat(f.must, f.other))
-		sameNames(t, "required fields of "+f.verb, body.Required, f.must)
+	for _, c := range []struct {
+		verb     string
+		body     body
+		required []string
+	}{
+		{"acquire", &acquireBody{}, []string{"key", "ttl"}},
+		{"renew", &holdBody{}, []string{"key"}},
+		{"release", &holdBody{}, []string{"key"}},
+	} {
+		_, schema := d.Content(d.Paths["/locks/"+c.verb]["post"].RequestBody)
+		sameNames(t, "fields of "+c.verb, schema.Fields(), fieldsOf(c.body))
+		sameNames(t, "required fields of "+c.verb, schema.Required, c.required)
 	}
 }
 

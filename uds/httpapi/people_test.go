@@ -45,8 +45,7 @@ func TestBodiesAsPeopleSendThem(t *testing.T) {
 		"a byte-order mark":            {"\ufeff" + clean, ""},
 		"UTF-16, as PowerShell writes": {inUTF16(binary.LittleEndian, "\ufeff"+clean+"\r\n"), ""},
 		"UTF-16, big end first":        {inUTF16(binary.BigEndian, "\ufeff"+clean), ""},
-		"UTF-16 without a mark":        {inUTF16(binary.LittleEndian, clean), "application/json; charset=utf-16le"},
-		"UTF-16BE without a mark":      {inUTF16(binary.BigEndian, clean), ""},
+		"UTF-16 with its charset":      {inUTF16(binary.LittleEndian, "\ufeff"+clean), "application/json; charset=utf-16"},
 		"Windows line ends":            {replace(",", ",\r\n") + "\r\n", ""},
 		"fields in capitals":           {replace(`"key"`, `"Key"`, `"owner"`, `"OWNER"`, `"ttl"`, `"TTL"`, `"request_id"`, `"RequestID"`), ""},
 		"fields as JavaScript writes":  {replace(`request_id`, `requestId`), ""},
@@ -68,8 +67,18 @@ func TestBodiesAsPeopleSendThem(t *testing.T) {
 
 	// Many programs write null for a field that they leave out.
 	const short = `{"key":"k","owner":"o","ttl":"30s"`
-	if got, want := ask(t, short+`,"wait":null,"priority":null,"request_id":null,"metadata":null}`, ""), ask(t, short+"}", ""); !proto.Equal(got, want) {
+	if got, want := ask(t, short+`,"wait":null,"priority":null,"request_id":null,"shared":null,"permits":null,"hold_at_least":null,"metadata":null}`, ""), ask(t, short+"}", ""); !proto.Equal(got, want) {
 		t.Errorf("with null: asked %v, want %v", got, want)
+	}
+}
+
+// U+FFFD is an ordinary character of a name, if the caller wrote it.
+func TestReplacementCharacter(t *testing.T) {
+	for _, body := range []string{"{\"key\":\"\ufffd\"}", inUTF16(binary.BigEndian, "\ufeff"+`{"key":"\ufffd"}`)} {
+		var b holdBody
+		if err := parse([]byte(body), &b); err != nil || b.Key != "\ufffd" {
+			t.Errorf("%q: got %q, %v", body, b.Key, err)
+		}
 	}
 }
 
@@ -85,8 +94,8 @@ func TestVersionAsText(t *testing.T) {
 	}
 }
 
-// If the Content-Type names an encoding other than UTF-8 or UTF-16, the request is
-// refused, unless all its characters are ASCII.
+// If the Content-Type names an encoding other than UTF-8, the request is refused,
+// unless it has a byte order mark or all its characters are ASCII.
 func TestDeclaredEncoding(t *testing.T) {
 	f := &fake{}
 	w := ask(config(f), http.MethodPost, "/locks/acquire", `{"key":"bücher","owner":"o","ttl":"30s"}`, func(r *http.Request) {

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -114,10 +113,11 @@ func listParameter(q *api.ListRequest, name, value string) (err error) {
 	case "people":
 		q.People, err = parseBool(name, value)
 	case "expiring":
-		var within *uint64
-		if within, err = parseDuration(name, json.RawMessage(value), 1, ttlMax); err == nil {
-			q.ExpiringNanos = *within
+		var d duration
+		if err := d.set(value); err != nil {
+			return invalid("%s: %v", name, err)
 		}
+		q.ExpiringNanos, err = uint64(d), d.within(name, 1, ttlMax)
 	case "stale":
 		q.Stale, err = parseBool(name, value)
 	case "limit":
