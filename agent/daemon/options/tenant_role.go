@@ -70,7 +70,7 @@ func (o Options) Token() (string, error) {
 	}
 	token := strings.TrimSpace(typed.Text(string(text)))
 	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return "", typed.Flagf("--token-file", "%s must have one token and nothing else", o.TokenFile)
+		return "", typed.Flagf("--token-file", "%s must have one token and nothing else, saved as UTF-8", o.TokenFile)
 	}
 	return token, nil
 }

@@ -47,7 +47,7 @@ hash to list in the servers' tenants file. If FILE exists, only prints its hash.
 			if token = bytes.TrimSpace(token); err == nil && len(token) == 0 {
 				err = fmt.Errorf("%s is empty: delete it, or give another name", args[0])
 			}
-			if bytes.IndexByte(token, 0) >= 0 {
+			if bytes.ContainsAny(token, "\x00\ufffd") {
 				err = fmt.Errorf("%s is not UTF-8: save the file as UTF-8", args[0])
 			}
 			return printHash(cmd, token, err)

@@ -48,11 +48,13 @@ func TestTenantTokenAndCert(t *testing.T) {
 // No sidecar can log in with this file, so its hash would be of no use.
 func TestTokenInUTF32HasNoHash(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "token")
-	if err := os.WriteFile(path, []byte("\xff\xfe\x00\x00r\x00\x00\x00"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if code, out, errs := typed("tenant", "token", path); code != exitcode.Usage || out != "" || !strings.Contains(errs, "is not UTF-8") {
-		t.Errorf("%d, %q, %q", code, out, errs)
+	for _, saved := range []string{"\xff\xfe\x00\x00r\x00\x00\x00", "\xff\xfer\x00\n", "r\xfc"} {
+		if err := os.WriteFile(path, []byte(saved), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if code, out, errs := typed("tenant", "token", path); code != exitcode.Usage || out != "" || !strings.Contains(errs, "is not UTF-8") {
+			t.Errorf("%q: %d, %q, %q", saved, code, out, errs)
+		}
 	}
 }
 
