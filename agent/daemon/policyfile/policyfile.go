@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -93,16 +92,8 @@ func parsePolicy(path string, content []string, err error) (*policy.Policy, erro
 	} else if err != nil {
 		return nil, typed.Flagf("--policy-file", "%w", err)
 	}
-	p, err := policy.Parse(path, content[0])
-	if err != nil {
-		return nil, errors.New(secret.ReplaceAllString(err.Error(), "${1}..."))
-	}
-	return p, nil
+	return policy.Parse(path, content[0])
 }
-
-// secret matches a cluster key or a login token that was pasted into the policy by mistake. Errors quote the file,
-// and every application can read them in the status.
-var secret = regexp.MustCompile(`(rlk1:|rlt_)[\w-]{20,}`)
 
 // Open reads the policy. It waits up to namesTimeout for the lookup of its users and groups.
 // It logs no remarks: see Remarks.

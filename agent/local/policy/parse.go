@@ -38,7 +38,10 @@ func Parse(file, text string) (*Policy, error) {
 	if len(p.rules) == 0 && r.Mistakes() == 0 {
 		r.Fail(top, "there are no rules, so nobody could take a lock: to allow everything, write rules: [{who: anyone, may: [take, read]}]")
 	}
-	return p, r.Err()
+	if err := r.Err(); err != nil {
+		return nil, err
+	}
+	return p, nil
 }
 
 // reader fills a policy from its file.
