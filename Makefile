@@ -92,6 +92,7 @@ install: programs ## use: install programs, units and completions (PREFIX=/usr D
 	BIN=bin PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' deploy/install.sh
 
 .PHONY: run
+run: export RAFTLOCK_SLOW := # the agent would report it as an unknown setting
 run: programs ## use: start one agent to try it out; prints its socket and what to type next
 	./bin/raftlock-sidecar --dev
 

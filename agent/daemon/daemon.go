@@ -243,8 +243,8 @@ func (d *Daemon) openAgent() error {
 	}
 	cfg.Joins, cfg.PreferLeader = len(d.opt.Join) > 0, d.opt.PreferLeader
 	cfg.Zone, cfg.Machine = d.opt.Zone, d.opt.Machine
-	if d.opt.ReplaceAfter != options.Never {
-		cfg.ReplaceAfter, cfg.ReplaceSooner = time.Duration(d.opt.ReplaceAfter), !d.opt.ReplaceAfterGiven
+	if d.opt.ReplaceAfter != typed.Never {
+		cfg.ReplaceAfter, cfg.ReplaceSooner = d.opt.ReplaceAfter, !d.opt.ReplaceAfterGiven
 	}
 	cfg.Bootstrap.Expect, cfg.Bootstrap.Initial, cfg.Bootstrap.JoinOnly = d.opt.Expect, d.opt.Initial, d.opt.JoinOnly
 	cfg.Bootstrap.Forwarder, cfg.Bootstrap.ForeignTargets = d.opt.Role == options.RoleForwarder, d.pool.ForeignTargets

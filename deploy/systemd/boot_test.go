@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -155,7 +156,10 @@ func (h *host) until(what string, ask func() error) {
 }
 
 func (h *host) command(args ...string) *exec.Cmd {
-	return exec.Command("nsenter", append([]string{"--target", strconv.Itoa(h.pid), "--all", "--"}, args...)...)
+	cmd := exec.Command("nsenter", append([]string{"--target", strconv.Itoa(h.pid), "--all", "--"}, args...)...)
+	// The agent would report the tests' variables as unknown settings.
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "RAFTLOCK_") })
+	return cmd
 }
 
 // run is for what must end: it tells what was said, and how it ended.

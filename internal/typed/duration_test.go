@@ -44,3 +44,18 @@ func TestDurationGuessesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestDurationFlagWithOff(t *testing.T) {
+	var got time.Duration
+	flag := DurationFlag{To: &got, Off: true}
+	for text, want := range map[string]time.Duration{"off": Never, "10m0s": 10 * time.Minute, "0": 0} {
+		if err := flag.Set(text); err != nil || got != want || flag.String() != text {
+			t.Errorf("%q is read as %d, and written %q: %v", text, got, flag, err)
+		}
+	}
+	for _, text := range []string{"", "-1ns", "never", "10"} {
+		if flag.Set(text) == nil {
+			t.Errorf("%q is accepted", text)
+		}
+	}
+}

@@ -3,7 +3,9 @@ package options
 import (
 	"fmt"
 	"strconv"
+	"strings"
 
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/uds/limit"
 )
 
@@ -23,13 +25,16 @@ func (b Limit) String() string {
 
 // Set reads a number or "off".
 func (b *Limit) Set(text string) error {
-	if text == "off" {
+	if strings.EqualFold(text, "off") {
 		*b = noLimit
 		return nil
 	}
-	n, err := strconv.Atoi(text)
-	if err != nil || n < 0 {
-		return fmt.Errorf("%q: must be a positive number or \"off\"", text)
+	n, err := typed.Int(text)
+	if err == nil && n < 0 {
+		err = fmt.Errorf("%q is below zero", text)
+	}
+	if err != nil {
+		return fmt.Errorf(`%w; "off" means no limit`, err)
 	}
 	*b = Limit(n)
 	return nil

@@ -13,7 +13,7 @@ func TestBoundIsANumberOrOff(t *testing.T) {
 			t.Errorf("%q is read as %d, and written %q: %v", text, b, b, err)
 		}
 	}
-	for _, text := range []string{"", "-1", "on", "1.5", "OFF", "1e3"} {
+	for _, text := range []string{"", "-1", "on", "1.5"} {
 		var b Limit
 		if b.Set(text) == nil {
 			t.Errorf("%q is taken", text)

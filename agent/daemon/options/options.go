@@ -76,7 +76,7 @@ type Options struct {
 	PreferLeader bool
 	// ReplaceAfter is how long a voter must be unreachable before another agent replaces it. The
 	// leader's setting applies.
-	ReplaceAfter Delay
+	ReplaceAfter time.Duration
 	// ReplaceAfterGiven is true if the operator set ReplaceAfter. If not, an unreachable voter is
 	// replaced early when it keeps a starting agent from becoming ready.
 	ReplaceAfterGiven bool
@@ -175,7 +175,7 @@ func Default() Options {
 	return Options{
 		Name: name, DataDir: "/var/lib/raftlock", Socket: "/run/raftlock.sock", AdminSocket: "/run/raftlock-admin.sock",
 		Bind: "127.0.0.1", GossipPort: gossip.DefaultConfig().Port, PeerPort: 7950,
-		Expect: 5, JoinOnly: true, Role: RoleAuto, ReplaceAfter: Delay(10 * time.Minute),
+		Expect: 5, JoinOnly: true, Role: RoleAuto, ReplaceAfter: 10 * time.Minute,
 		LimitRate: limit.RateDefault, LimitBurst: limit.BurstDefault, LimitConcurrent: limit.ConcurrentDefault,
 		ElectionTimeout: time.Second, HeartbeatInterval: 75 * time.Millisecond, SnapshotInterval: 2 * time.Minute,
 	}

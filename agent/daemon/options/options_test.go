@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/trust"
 )
 
@@ -78,7 +79,7 @@ func TestOptionsTellAllThatIsWrong(t *testing.T) {
 		{"a forwarder alone", func(o *Options) { o.Role = RoleForwarder }, []string{"--join"}},
 		{"what gossip cannot carry", func(o *Options) { o.Name, o.Join = "a b", []string{"", "b:c:d"} }, []string{"--name", `""`, "b:c:d", "--join"}},
 		{"a prefix that would be ignored", func(o *Options) { o.Prefix = "shop/" }, []string{"--prefix", "--role tenant"}},
-		{"a zone", func(o *Options) { o.Zone, o.ReplaceAfter = "eu-central-1a", Never }, nil},
+		{"a zone", func(o *Options) { o.Zone, o.ReplaceAfter = "eu-central-1a", typed.Never }, nil},
 		{"a forwarder that prefers to lead", func(o *Options) { o.Role, o.Join, o.PreferLeader = RoleForwarder, []string{"127.0.0.2"}, true }, []string{"--prefer-leader", "never votes"}},
 		{"the longest name of a node", func(o *Options) { o.Machine = strings.Repeat("m", 253) }, nil},
 		{"a machine with a longer name", func(o *Options) { o.Machine = strings.Repeat("m", 254) }, []string{"--machine", "254", "253"}},

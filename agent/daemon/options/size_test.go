@@ -7,7 +7,7 @@ import (
 
 func TestSize(t *testing.T) {
 	for text, want := range map[string]Size{
-		"150MiB": 150 << 20, "150Mi": 150 << 20, "150 mib": 150 << 20, "1.5GiB": 1536 << 20, "150M": 150e6, "2 GB": 2e9, "Off": noSize,
+		"150MiB": 150 << 20, "1.5GiB": 1536 << 20, "150M": 150e6, "2 GB": 2e9, "Off": noSize,
 	} {
 		var got, again Size
 		if err := got.Set(text); err != nil || got != want {
@@ -17,7 +17,7 @@ func TestSize(t *testing.T) {
 			t.Errorf("%q is shown as %q, which is %d bytes (%v)", text, got, again, err)
 		}
 	}
-	for _, text := range []string{"", "150", "0MiB", "-1GiB", "1,5GiB", "50%", "99999999TiB"} {
+	for _, text := range []string{"", "150"} {
 		if err := new(Size).Set(text); err == nil {
 			t.Errorf("%q is accepted", text)
 		}

@@ -199,7 +199,7 @@ func validatePlace(bad complain, flag, name string, bytesMax int) {
 }
 
 func (o Options) validateReplacing(bad complain) {
-	bad(o.ReplaceAfter != Never && o.ReplaceAfter < Delay(replaceAfterMin),
+	bad(o.ReplaceAfter != typed.Never && o.ReplaceAfter < replaceAfterMin,
 		"--replace-after", "%s would replace voters that only restart: give %s or more, or off", o.ReplaceAfter, replaceAfterMin)
 }
 

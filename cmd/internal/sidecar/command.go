@@ -22,6 +22,7 @@ import (
 	"github.com/raftlock/raftlock/cmd/internal/version"
 	"github.com/raftlock/raftlock/internal/shell"
 	"github.com/raftlock/raftlock/internal/storage"
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/telemetry"
 )
 
@@ -73,7 +74,7 @@ func newCommandWith(env map[string]string, standard string) *cobra.Command {
 			return "", err
 		}
 		err = errors.Join(f.applyDev(cmd.Flags()), f.resolvePaths(cmd.Flags(), path), f.useCredential(cmd.Flags(), env))
-		f.warnOfForeignSyntax(cmd.Flags())
+		f.warnOfLiterals(cmd.Flags())
 		return path, err
 	}
 	cmd := &cobra.Command{
@@ -118,7 +119,7 @@ Exit status: 0 stopped by a signal; 1 failure; 64 usage error.`,
 	cmd.SetVersionTemplate("{{.Version}}\n")
 	cmd.SetFlagErrorFunc(explainFlag)
 	cmd.SetGlobalNormalizationFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-		return pflag.NormalizedName(strings.ToLower(strings.ReplaceAll(name, "_", "-")))
+		return pflag.NormalizedName(flagName(name))
 	})
 	config := newConfig(f, prepare)
 	cmd.AddCommand(newVersion(), newKey(), config)
@@ -173,18 +174,18 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.StringVar(&o.Advertise, "advertise", o.Advertise, "IP address that other agents dial (default: --bind)")
 	s.IntVar(&o.GossipPort, "gossip-port", o.GossipPort, "UDP and TCP port for gossip; usually the same on every host")
 	s.IntVar(&o.PeerPort, "peer-port", o.PeerPort, "TCP port for Raft and forwarded requests")
-	s.Var(&words{to: &o.Join}, "join", "agents to join, as host[:port] (default port: --gossip-port, or 7953 for a tenant); retried forever")
+	s.Var(&list{to: &o.Join}, "join", "agents to join, as host[:port] (default port: --gossip-port, or 7953 for a tenant); retried forever")
 	s.IntVar(&o.Expect, "expect", o.Expect, "initial number of voters: 1, 3 or 5; the same on every agent")
-	s.Var(&words{to: &o.Initial}, "initial", "names of the initial voters; the same on every agent (default: any)")
+	s.Var(&list{to: &o.Initial}, "initial", "names of the initial voters; the same on every agent (default: any)")
 	s.BoolVar(&o.JoinOnly, "join-only", o.JoinOnly, "found a cluster only when raftlock admin init says so; false is for throwaway clusters")
 	s.StringVar(&o.Role, "role", o.Role, "auto (may become a voter), forwarder (never votes) or tenant (not trusted: no key, no gossip)")
 	s.StringVar(&o.TokenFile, "token-file", o.TokenFile, "for --role tenant: file with the tenant's login token, read at each connect")
-	s.Var(&words{to: &o.ServerPins}, "server-pin", "for --role tenant: the servers' certificates, each as sha256:HEX")
+	s.Var(&list{to: &o.ServerPins}, "server-pin", "for --role tenant: the servers' certificates, each as sha256:HEX")
 	s.StringVar(&o.Prefix, "prefix", o.Prefix, "for --role tenant: text put before lock names; \"\" for none (default: the tenant's first prefix)")
 	s.StringVar(&o.Zone, "zone", o.Zone, "failure domain, such as a rack; voters are spread over zones")
 	s.StringVar(&o.Machine, "machine", o.Machine, "Kubernetes node or hypervisor that this agent runs on; status warns if losing one would stop the cluster")
 	s.BoolVar(&o.PreferLeader, "prefer-leader", o.PreferLeader, "as a voter, take over from a leader without this flag, after a healthy minute")
-	s.Var(&o.ReplaceAfter, "replace-after", "downtime after which a voter is replaced; the same on every agent. If unset, 10s while a starting agent waits")
+	s.Var(typed.DurationFlag{To: &o.ReplaceAfter, Off: true}, "replace-after", "downtime after which a voter is replaced; the same on every agent. If unset, 10s while a starting agent waits")
 	s.StringVar(&o.KeyFile, "key-file", o.KeyFile, "shared cluster key, reloaded on change; only a single agent on loopback needs none")
 	s.BoolVar(&o.InsecurePlaintext, "insecure-plaintext", o.InsecurePlaintext, "also accept agents without a key, unencrypted; anybody who reaches the ports can take any lock")
 	s.BoolVar(&o.RequireKey, "require-key", o.RequireKey, "override --insecure-plaintext")
@@ -197,19 +198,19 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.StringVar(&o.TenantPort.Listen, "tenants-listen", "", "host:port for tenants' sidecars (default: port 7953 of --bind)")
 	s.StringVar(&o.TenantPort.Cert, "tenants-cert", "", "PEM certificate of the tenants' port, reloaded on change")
 	s.StringVar(&o.TenantPort.Key, "tenants-key", "", "PEM private key of --tenants-cert")
-	s.Var(&words{to: &o.TenantPort.FormerClusters}, "tenants-former-clusters", "after a restore on new hosts: ids of the lost clusters, whose tenants' sidecars may join this one")
+	s.Var(&list{to: &o.TenantPort.FormerClusters}, "tenants-former-clusters", "after a restore on new hosts: ids of the lost clusters, whose tenants' sidecars may join this one")
 	s.StringVar(&o.TenantPort.Audience, "tenants-audience", "", "in Kubernetes: accept ServiceAccount tokens with this audience")
 	s.StringVar(&o.PolicyFile, "policy-file", o.PolicyFile, "YAML access policy, reloaded on change (default: socket users may take and read all locks)")
 	s.StringVar(&o.HTTP, "http", o.HTTP, "loopback host:port for the web page, JSON API, /metrics, /healthz, /readyz and /startupz")
 	s.BoolVar(&o.HTTPWrites, "http-writes", o.HTTPWrites, "let any local user take, renew and release locks through --http")
 	s.StringVar(&o.MetricsAddr, "metrics-addr", o.MetricsAddr, "host:port, such as :7952, for only /metrics, /healthz, /readyz and /startupz; no authentication")
-	s.Var(&pairs{to: &o.MetricsLocks}, "metrics-locks", "locks with metrics of their own, each as label=pattern (wildcards: * and ?); at most 32")
+	s.Var(&list{to: &o.MetricsLocks, pairs: true}, "metrics-locks", "locks with metrics of their own, each as label=pattern (wildcards: * and ?); at most 32")
 	s.Var(&o.LimitRate, "limit-rate", "requests per second per user, except releases and heartbeats")
 	s.Var(&o.LimitBurst, "limit-burst", "burst size per user; off only with --limit-rate off")
 	s.Var(&o.LimitConcurrent, "limit-concurrent", "concurrent requests per user, including waiting ones and watches")
-	s.DurationVar(&o.HeartbeatInterval, "heartbeat-interval", o.HeartbeatInterval, "Raft's heartbeat interval; ten times this is its HeartbeatTimeout, which starts an election")
-	s.DurationVar(&o.ElectionTimeout, "election-timeout", o.ElectionTimeout, "Raft's ElectionTimeout; at least ten times --heartbeat-interval")
-	s.DurationVar(&o.SnapshotInterval, "snapshot-interval", o.SnapshotInterval, "Raft's SnapshotInterval: how often to check whether to write a snapshot")
+	s.Var(typed.DurationFlag{To: &o.HeartbeatInterval}, "heartbeat-interval", "Raft's heartbeat interval; ten times this is its HeartbeatTimeout, which starts an election")
+	s.Var(typed.DurationFlag{To: &o.ElectionTimeout}, "election-timeout", "Raft's ElectionTimeout; at least ten times --heartbeat-interval")
+	s.Var(typed.DurationFlag{To: &o.SnapshotInterval}, "snapshot-interval", "Raft's SnapshotInterval: how often to check whether to write a snapshot")
 	s.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn (default with --dev) or error")
 	s.StringVar(&f.logFormat, "log-format", formatText, "text or json")
 	s.StringVar(&f.auditLog, "audit-log", "", "file that records taken, released, lost and refused locks")
@@ -218,7 +219,7 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.BoolVar(&f.test, "test", false, "run a temporary agent for an application's tests, until standard input closes; ignores variables and the file")
 	s.BoolVar(&o.Demo, "demo", false, "begin a new cluster's tokens at 1; only raftlock demo sets it")
 	s.Lookup("demo").Hidden = true
-	acceptManyForms(s)
+	wrapSettings(s)
 }
 
 func (f *flags) run(cmd *cobra.Command) error {

@@ -7,12 +7,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
+	"golang.org/x/sys/unix"
 )
 
 // newConfig returns the commands that check or show the settings and do not start the
@@ -40,9 +44,10 @@ command line is a draft: only its content counts.`,
 			if err != nil {
 				return err
 			}
-			var denied error
-			if s := f.findService(path); s != nil {
-				f.opt.ServiceGroup, denied = int(s.Gid), f.checkAccess(s, cmd.Flags(), path)
+			s := f.findService(path)
+			denied := f.checkDataDirPlace(path, s != nil)
+			if s != nil {
+				f.opt.ServiceGroup, denied = int(s.Gid), errors.Join(denied, f.checkAccess(s, cmd.Flags(), path))
 			}
 			_, err = f.logger(cmd.ErrOrStderr())
 			err = errors.Join(err, f.useUnitsSocket(path), f.validate(), denied)
@@ -80,6 +85,31 @@ command line is a draft: only its content counts.`,
 	return cmd
 }
 
+// checkDataDirPlace returns an error if a start could not create the data directory, together with the missing
+// ones above it. A file may be for another user's agent, so for it this user's lack of rights is only a warning.
+func (f *flags) checkDataDirPlace(settingsFile string, forService bool) error {
+	dir, origin := f.opt.DataDir, f.origins["data-dir"]
+	if origin == "" || dir == "" {
+		return nil
+	}
+	nearest := dir
+	for _, err := os.Lstat(nearest); err != nil && nearest != filepath.Dir(nearest); _, err = os.Lstat(nearest) {
+		nearest = filepath.Dir(nearest)
+	}
+	if info, err := os.Stat(nearest); err == nil && !info.IsDir() || errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s: data-dir %s: %s is not a directory: give another path", origin, dir, nearest)
+	}
+	denied := unix.Access(nearest, unix.W_OK|unix.X_OK)
+	switch {
+	case denied == nil, forService: // checkAccess knows which directories systemd creates
+	case !strings.HasPrefix(origin, settingsFile+":"):
+		return fmt.Errorf("%s: data-dir %s: this user cannot write to %s (%w): create the directory for this user, or give another path", origin, dir, nearest, denied)
+	case nearest != dir:
+		f.addWarning("%s: data-dir %s: this user cannot create it in %s (%v): create the directory for the agent's user", origin, dir, nearest, denied)
+	}
+	return nil
+}
+
 // printWarnings prints the warnings that the agent would log at startup.
 func (f *flags) printWarnings(to io.Writer) {
 	for _, remark := range f.warnings {
@@ -102,9 +132,9 @@ func settingsAsYAML(s *pflag.FlagSet, path string, from origins) *yaml.Node {
 }
 
 func valueOf(f *pflag.Flag) *yaml.Node {
-	if list, ok := f.Value.(pflag.SliceValue); ok {
+	if items, ok := f.Value.(*list); ok {
 		value := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
-		for _, word := range list.GetSlice() {
+		for _, word := range *items.to {
 			value.Content = append(value.Content, yamlString(word))
 		}
 		return value

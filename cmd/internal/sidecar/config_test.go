@@ -97,6 +97,20 @@ func TestCheckJudgesAsAStartDoes(t *testing.T) {
 	}
 }
 
+// A start creates the directories above the data directory, unless something else is in their place.
+func TestCheckFindsADataDirThatCannotBeCreated(t *testing.T) {
+	dir, file := t.TempDir(), written(t, "")
+	if err := os.Symlink("nowhere", dir+"/link"); err != nil {
+		t.Fatal(err)
+	}
+	for path, obstacle := range map[string]string{dir + "/a/b/c": "", file: file, file + "/a/b": file, dir + "/link/a": dir + "/link"} {
+		code, _, errs := try(nil, "", "config", "check", "--expect", "1", "--data-dir", path)
+		if obstacle == "" && code != 0 || obstacle != "" && (code != 64 || !strings.Contains(errs, obstacle+" is not a directory")) {
+			t.Errorf("%s: got status %d and %q", path, code, errs)
+		}
+	}
+}
+
 // Some values can be read but make no sense. The error must name the place where the
 // value was set.
 func TestCheckNamesTheOrigin(t *testing.T) {

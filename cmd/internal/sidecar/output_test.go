@@ -66,7 +66,8 @@ func startThrough(t *testing.T, command []string, stdout, stderr *os.File, env [
 	a := &agent{t: t, dir: dir, socket: filepath.Join(dir, "raftlock.sock"), ended: make(chan struct{})}
 	args := slices.Concat(command, []string{os.Args[0], "--dev", "--dev-dir", dir}, flags)
 	a.cmd = exec.Command(args[0], args[1:]...)
-	a.cmd.Env = append(append(os.Environ(), asAgent+"=1"), env...)
+	inherited := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, envPrefix) })
+	a.cmd.Env = append(append(inherited, asAgent+"=1"), env...)
 	a.cmd.Stdout, a.cmd.Stderr = stdout, stderr
 	if err := a.cmd.Start(); err != nil {
 		t.Fatal(err)

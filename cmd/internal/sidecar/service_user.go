@@ -108,9 +108,10 @@ func (s *service) checkDataDir(dir string) error {
 	return err
 }
 
-// checkCreated checks a file or directory that the agent writes to, and creates if it is missing.
+// checkCreated checks a file or directory that the agent writes to, and creates if it is missing: then the
+// nearest directory above it counts.
 func (s *service) checkCreated(path string) error {
-	if path != "" && !pathExists(path) && !slices.Contains(s.directories, path) {
+	for filepath.IsAbs(path) && !pathExists(path) && !slices.Contains(s.directories, path) {
 		path = filepath.Dir(path)
 	}
 	return s.check(path, writeAccess)

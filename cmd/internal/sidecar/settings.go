@@ -5,9 +5,7 @@ package sidecar
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -82,8 +80,8 @@ func load(s *pflag.FlagSet, env map[string]string, from origins, standard string
 		return "", remarks, errors.Join(err, reading)
 	}
 	err = errors.Join(err, setFromFile(s, path, text, from))
-	misspelt, unprotected := findMisspelt(s, env)
-	return path, append(remarks, misspelt...), errors.Join(err, unprotected)
+	unknown, unprotected := unknownVariables(s, env)
+	return path, append(remarks, unknown...), errors.Join(err, unprotected)
 }
 
 // setFromEnvironment sets every flag that was not given on the command line and has an
@@ -100,7 +98,7 @@ func setFromEnvironment(s *pflag.FlagSet, env map[string]string) (remarks []stri
 		case tidy(value) == "" && (!set || f.Name != emptyIsAValue):
 		case isServiceVariable(name, value):
 			remarks = append(remarks, fmt.Sprintf("%s=%s is ignored: Kubernetes sets it for a Service named %s. To end this, put enableServiceLinks: false into the pod's spec",
-				name, value, strings.TrimSuffix(strings.ReplaceAll(strings.ToLower(name), "_", "-"), "-port")))
+				name, value, strings.TrimSuffix(flagName(name), "-port")))
 		default:
 			if err := f.Value.Set(value); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", name, err))
@@ -124,25 +122,42 @@ func isServiceVariable(name, value string) bool {
 // takes other locks than were meant.
 var protective = []string{"policy-file", "socket-group", "audit-log", "prefix"}
 
-// findMisspelt returns warnings about variables that are not settings, but have a similar name. They may be
+// forClients lists the variables that are no settings, but that the CLI or the SDKs set or read.
+var forClients = []string{"RAFTLOCK_LOCK", "RAFTLOCK_PERMIT", "RAFTLOCK_RUNS", "RAFTLOCK_SIDECAR", "RAFTLOCK_TOKEN"}
+
+// unknownVariables returns warnings about variables that have our prefix, but are not settings. They may be
 // another program's, so one is an error only if it resembles a protective setting that is not given.
-func findMisspelt(s *pflag.FlagSet, env map[string]string) (remarks []string, err error) {
+func unknownVariables(s *pflag.FlagSet, env map[string]string) (remarks []string, err error) {
 	for _, name := range slices.Sorted(maps.Keys(env)) {
-		value := env[name]
 		key, ours := strings.CutPrefix(name, envPrefix)
-		flag := strings.ReplaceAll(strings.ToLower(key), "_", "-")
-		if !ours || s.Lookup(flag) != nil || flag == "token" /* raftlock run sets it */ || isServiceVariable(name, value) {
+		if !ours || env[name] == "" || slices.Contains(forClients, name) || isServiceVariable(name, env[name]) || s.Lookup(flagName(key)) != nil && name == variable(flagName(key)) {
 			continue
 		}
-		if instead := ourSettings(flag, names(s, notInEnvironment), variable); instead != "" {
-			remarks = append(remarks, fmt.Sprintf("%s is ignored: no setting has this name. %s", name, instead))
-		} else if near := typed.Nearest(flag, names(s, notInEnvironment)); slices.Contains(protective, near) && !s.Changed(near) && value != "" {
-			err = errors.Join(err, fmt.Errorf("%s: no setting has this name: write %s, or unset it", name, variable(near)))
-		} else if near != "" {
-			remarks = append(remarks, fmt.Sprintf("%s is ignored: no setting has this name. Did you mean %s?", name, variable(near)))
+		near := similar(flagName(key), names(s, notInEnvironment))
+		if len(near) == 1 && slices.Contains(protective, near[0]) && !s.Changed(near[0]) {
+			err = errors.Join(err, fmt.Errorf("%s: no setting has this name: write %s, or unset it", name, variable(near[0])))
+			continue
 		}
+		for i := range near {
+			near[i] = variable(near[i])
+		}
+		remarks = append(remarks, fmt.Sprintf("%s is ignored: no setting has this name%s", name, didYouMean(near)))
 	}
 	return remarks, err
+}
+
+// takenLiterally matches the placeholders of shells and templates, and characters that are rare in a value
+// unless they were meant as a separator, a comment or a quotation mark.
+var takenLiterally = regexp.MustCompile(`[$%{}<>()|;#"'“”‘’，；、` + "`" + `]|@\w+@|__[A-Z_]+__|\s/|,$|^[^\[]*\]|\[[^\]]*$`)
+
+// warnOfLiterals adds a warning for each setting that was probably not meant literally. Running clusters
+// may have such names and zones, so they are neither refused nor changed.
+func (f *flags) warnOfLiterals(s *pflag.FlagSet) {
+	s.VisitAll(func(flag *pflag.Flag) {
+		if value := flag.Value.String(); flag.Changed && !slices.Contains(notInFile, flag.Name) && takenLiterally.MatchString(value) {
+			f.addWarning("%s: %s %q is taken literally: variables are not replaced here, and punctuation and comments are part of the value", f.origins[flag.Name], flag.Name, value)
+		}
+	})
 }
 
 // names returns the names of all visible flags, except those in except.
@@ -155,45 +170,11 @@ func names(s *pflag.FlagSet, except []string) (found []string) {
 	return found
 }
 
+// flagName returns the flag that a name stands for: Data_Dir and --data-dir mean data-dir too.
+func flagName(name string) string {
+	return strings.TrimLeft(strings.ReplaceAll(strings.ToLower(strings.TrimSpace(name)), "_", "-"), "-")
+}
+
 func variable(flag string) string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-}
-
-// readFile reads the file that --config names. Without --config, it reads the standard
-// file if that exists, but not with --dev.
-func readFile(s *pflag.FlagSet, standard string) (path string, text []byte, err error) {
-	path, named := s.Lookup("config").Value.String(), s.Changed("config")
-	if !named && s.Lookup("dev").Value.String() != "true" {
-		path = standard
-	}
-	if path == "" {
-		return "", nil, nil
-	}
-	if whole, err := homePath(path); err == nil {
-		path = whole
-	}
-	text, err = readBounded(path)
-	switch {
-	case errors.Is(err, fs.ErrNotExist) && !named:
-		return "", nil, nil
-	case err != nil:
-		return "", nil, fmt.Errorf("--config: %w; name a file that can be read, or --config= for none", err)
-	}
-	return path, text, nil
-}
-
-// fileBytesMax is a generous size limit for the settings file.
-const fileBytesMax = 1 << 20
-
-func readBounded(path string) ([]byte, error) {
-	info, err := os.Stat(path)
-	switch {
-	case err != nil:
-		return nil, err
-	case !info.Mode().IsRegular():
-		return nil, fmt.Errorf("%s is not a regular file", path)
-	case info.Size() > fileBytesMax:
-		return nil, fmt.Errorf("%s has %d bytes, but at most %d are allowed", path, info.Size(), fileBytesMax)
-	}
-	return os.ReadFile(path)
 }

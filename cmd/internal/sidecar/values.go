@@ -3,85 +3,54 @@
 package sidecar
 
 import (
-	"encoding/csv"
+	"cmp"
 	"fmt"
 	"net/netip"
-	"slices"
+	"regexp"
 	"strconv"
 	"strings"
-	"unicode"
 
 	"github.com/spf13/pflag"
 
-	"github.com/raftlock/raftlock/agent/daemon/options"
 	"github.com/raftlock/raftlock/internal/typed"
 )
 
-// setting wraps a flag's value to accept common alternative spellings, from the command
-// line, the environment or the file. Its errors quote the input and suggest a fix.
+// setting wraps the value of a flag that is no list, so that a text means the same on the command line, in
+// a variable and in the file.
 type setting struct {
 	pflag.Value
-	read func(string) (string, error) // turns a text into the form that Value accepts
-	text string                       // the text that was given last; empty: the default
+	name string
+	text string // the text that was given last; empty: the default
 }
 
-// Set implements pflag.Value.
-func (s *setting) Set(text string) error {
-	plain, err := s.read(tidy(text))
-	if err != nil {
-		return err
-	}
-	s.text = text
-	return s.Value.Set(plain)
-}
-
-// acceptManyForms replaces the value of each flag by a setting, except for lists.
-func acceptManyForms(s *pflag.FlagSet) {
+// wrapSettings replaces the value of each flag by a setting, except for lists.
+func wrapSettings(s *pflag.FlagSet) {
 	s.VisitAll(func(f *pflag.Flag) {
-		if _, list := f.Value.(pflag.SliceValue); !list {
-			f.Value = &setting{Value: f.Value, read: readerFor(f)}
+		if _, isList := f.Value.(*list); !isList {
+			f.Value = &setting{Value: f.Value, name: f.Name}
 		}
 	})
 }
 
-func readerFor(f *pflag.Flag) func(string) (string, error) {
-	switch f.Value.Type() {
-	case "bool":
-		return readBool
-	case "int":
-		return readInt
-	case "duration":
-		return func(text string) (string, error) {
-			d, err := typed.Duration(text)
-			return d.String(), err
-		}
-	case new(options.Delay).Type():
-		return readDurationOrOff
-	case new(options.Limit).Type():
-		return readIntOrOff
+// Set implements pflag.Value.
+func (s *setting) Set(text string) (err error) {
+	s.text, text = text, tidy(text)
+	switch {
+	case s.Type() == "bool":
+		text, err = readBool(text)
+	case s.Type() == "int":
+		text, err = readInt(text)
+	case s.name == "role", s.name == "log-format":
+		text = strings.ToLower(text)
+	case s.name == "log-level":
+		text = strings.Replace(strings.ToLower(text), "warning", "warn", 1)
+	case isSocket(s.name):
+		text = withoutScheme(text)
 	}
-	if change := spellings[f.Name]; change != nil {
-		return func(text string) (string, error) { return change(text), nil }
+	if err != nil {
+		return err
 	}
-	return func(text string) (string, error) { return text, nil }
-}
-
-// spellings maps a setting's name to the function that normalizes its value.
-var spellings = map[string]func(string) string{
-	"role":         strings.ToLower,
-	"log-format":   strings.ToLower,
-	"log-level":    func(text string) string { return strings.Replace(strings.ToLower(text), "warning", "warn", 1) },
-	"socket":       withoutScheme,
-	"admin-socket": withoutScheme,
-	"http":         withoutHTTP,
-	"metrics-addr": withoutHTTP,
-	"bind":         func(text string) string { return strings.Trim(text, "[]") },
-	"advertise":    func(text string) string { return strings.Trim(text, "[]") },
-}
-
-// withoutHTTP returns the host:port of a URL.
-func withoutHTTP(text string) string {
-	return strings.TrimSuffix(strings.TrimPrefix(text, "http://"), "/")
+	return s.Value.Set(text)
 }
 
 // withoutScheme strips gRPC's "unix:" or "unix://" prefix from a socket address.
@@ -124,99 +93,57 @@ func readBool(text string) (string, error) {
 
 func readInt(text string) (string, error) {
 	number, err := typed.Int(text)
-	if err != nil {
-		return "", err
-	}
-	return strconv.FormatInt(number, 10), nil
+	return strconv.FormatInt(number, 10), err
 }
 
-func readIntOrOff(text string) (string, error) {
-	if strings.EqualFold(text, "off") {
-		return "off", nil
-	}
-	number, err := readInt(text)
-	if err == nil && strings.HasPrefix(number, "-") {
-		err = fmt.Errorf("%q is below zero", text)
-	}
-	if err != nil {
-		return "", fmt.Errorf(`%w; "off" means no limit`, err)
-	}
-	return number, nil
+// list is the value of a flag that takes several items. Each Set adds to them.
+type list struct {
+	to *[]string
+	// pairs means that the items are label=text, and may contain spaces. Other items are single words.
+	pairs bool
 }
 
-func readDurationOrOff(text string) (string, error) {
-	if strings.EqualFold(text, "off") {
-		return "off", nil
-	}
-	d, err := typed.Duration(text)
-	if err == nil && d < 0 {
-		err = fmt.Errorf("%q is below zero", text)
-	}
-	if err != nil {
-		return "", fmt.Errorf(`%w; "off" means never`, err)
-	}
-	return d.String(), nil
-}
-
-// words is the value of a flag that is a list of names or hosts. Items are
-// separated by commas or spaces.
-type words struct {
-	to    *[]string
-	given bool // the first Set replaces the default, later ones add to the list
-}
-
-// Set adds the words of a text to the list.
-func (w *words) Set(text string) error {
+// Set adds the items of a text, which are separated by commas or line breaks.
+func (l *list) Set(text string) (err error) {
 	text = tidy(text)
-	// Accept a YAML-style list in brackets, but leave an IPv6 address such as [::1] alone.
-	if inner, ok := strings.CutPrefix(text, "["); ok {
-		inner, ok = strings.CutSuffix(inner, "]")
-		if _, err := netip.ParseAddr(inner); ok && err != nil && !strings.ContainsAny(inner, "[]") {
-			text = inner
+	if found := bracketed.FindStringSubmatch(text); found != nil && !l.pairs {
+		if _, notAnAddress := netip.ParseAddr(found[1]); notAnAddress != nil { // as [::1] is
+			text = found[1]
 		}
 	}
-	r := csv.NewReader(strings.NewReader(text))
-	r.LazyQuotes, r.TrimLeadingSpace, r.FieldsPerRecord = true, true, -1
-	lines, err := r.ReadAll()
-	if err != nil {
-		return fmt.Errorf("%.60q is not a list: separate its words by commas, as in a,b: %w", text, err)
+	for item := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || r == '\n' }) {
+		err = cmp.Or(err, l.add(item))
 	}
-	found := plainWords(slices.Concat(lines...))
-	if w.given {
-		found = append(*w.to, found...)
-	}
-	*w.to, w.given = found, true
-	return nil
+	return err
 }
 
-// plainWords splits the items into words. It leaves out empty ones, such as the one after
-// a comma at the end.
-func plainWords(items []string) []string {
-	found := []string{}
-	for _, item := range items {
-		for word := range strings.FieldsFuncSeq(item, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
-			if word = tidy(word); word != "" {
-				found = append(found, word)
-			}
+// bracketed matches a list as YAML and Helm's templates write it: [a, b] or [a b].
+var bracketed = regexp.MustCompile(`^\[([^\[\]]*)\]$`)
+
+// add adds one pair, or all words of an item. A pair without "=" is left for the validation to refuse.
+func (l *list) add(item string) error {
+	item = tidy(item)
+	if l.pairs {
+		if label, text, paired := strings.Cut(item, "="); paired {
+			item = tidy(label) + "=" + tidy(text)
+		}
+		if item != "" {
+			*l.to = append(*l.to, item)
+		}
+		return nil
+	}
+	for word := range strings.FieldsSeq(strings.ReplaceAll(item, ",", " ")) {
+		if word = tidy(word); strings.Contains(word, `"`) {
+			return fmt.Errorf("%.60q has a quotation mark: write the items without, as in a,b", word)
+		} else if word != "" {
+			*l.to = append(*l.to, word)
 		}
 	}
-	return found
+	return nil
 }
 
 // String returns "" for an empty list, so that help shows no default.
-func (w *words) String() string { return strings.Join(*w.to, ",") }
+func (l *list) String() string { return strings.Join(*l.to, ",") }
 
 // Type returns pflag's name for a list, which help shows as "strings".
-func (*words) Type() string { return "stringSlice" }
-
-// Append implements pflag.SliceValue.
-func (w *words) Append(word string) error {
-	*w.to = append(*w.to, plainWords([]string{word})...)
-	return nil
-}
-
-// Replace implements pflag.SliceValue.
-func (w *words) Replace(items []string) error { *w.to = plainWords(items); return nil }
-
-// GetSlice implements pflag.SliceValue.
-func (w *words) GetSlice() []string { return *w.to }
+func (*list) Type() string { return "stringSlice" }

@@ -43,11 +43,11 @@ func TestOneMeaningInAllPlaces(t *testing.T) {
 		{"role", "forwarder", []string{"forwarder", "Forwarder", "FORWARDER"}},
 		{"log-level", "warn", []string{"warn", "WARN", "warning", "Warning"}},
 		{"log-format", "json", []string{"json", "JSON"}},
-		{"join", "[a, 'b:1']", []string{"a,b:1", "a, b:1", "a b:1", "a,b:1,", "[a, b:1]", `["a", "b:1"]`, `"a","b:1"`, `"a,b:1"`, "'a,b:1'", "'a', 'b:1'"}},
+		{"join", "[a, 'b:1']", []string{"a,b:1", "a, b:1", "a b:1", "a,b:1,", "[a, b:1]", "[a b:1]", `["a", "b:1"]`, `"a","b:1"`, `"a,b:1"`, "'a,b:1'", "'a', 'b:1'"}},
 		{"join", "['[::1]']", []string{"[::1]"}},
 		{"socket", "/run/x.sock", []string{"/run/x.sock", "unix:///run/x.sock", "unix:/run/x.sock", "/run/x.sock\r"}},
 		{"socket", "//run/x.sock", []string{"//run/x.sock"}}, // not the relative path run/x.sock
-		{"http", "127.0.0.1:80", []string{"127.0.0.1:80", "http://127.0.0.1:80/"}},
+		{"http", "127.0.0.1:80", []string{"127.0.0.1:80"}},
 		{"name", "a", []string{"a", `"a"`, " a\t", "\ufeffa"}},
 		{"data-dir", "/d", []string{"/d", "/d\r", `"/d"`, "/d/"}},
 	} {
@@ -84,7 +84,6 @@ func TestFileAsSaved(t *testing.T) {
 		"Windows":               strings.ReplaceAll(clean, "\n", "\r\n"),
 		"UTF-16, little endian": saved(binary.LittleEndian, "\ufeff"+clean),
 		"UTF-16, big endian":    saved(binary.BigEndian, "\ufeff"+clean),
-		"UTF-16 without a mark": saved(binary.LittleEndian, clean),
 		"copied from a page":    strings.ReplaceAll(clean, " ", "\u00a0"),
 		"keys in another case":  strings.NewReplacer("name", "Name", "expect", "EXPECT").Replace(clean),
 		"keys as flags":         strings.NewReplacer("name", "--name", "expect", "--expect").Replace(clean),
@@ -178,7 +177,7 @@ func TestHomeFolder(t *testing.T) {
 			t.Errorf("%s: %d, %s", path, code, errs)
 		}
 	}
-	if code, _, errs := try(nil, "", "config", "check", "--expect", "1", "--data-dir", "/srv/${NAME}"); code != 0 || !strings.Contains(errs, "variables are not replaced here") {
+	if code, _, errs := try(nil, "", "config", "check", "--expect", "1", "--data-dir", here+"/${NAME}"); code != 0 || !strings.Contains(errs, "variables are not replaced here") {
 		t.Errorf("%d, %s", code, errs)
 	}
 	state(t, "~/x") // earlier releases made a directory with this name
@@ -201,16 +200,13 @@ func TestServiceLinksAreNoSettings(t *testing.T) {
 	}
 }
 
-func TestMisspeltVariables(t *testing.T) {
+func TestUnknownVariablesAreReported(t *testing.T) {
 	for name, want := range map[string]string{
-		"RAFTLOCK_DATADIR": "Did you mean RAFTLOCK_DATA_DIR?", "RAFTLOCK_LOGLEVEL": "Did you mean RAFTLOCK_LOG_LEVEL?",
-		"RAFTLOCK_DATA": "Did you mean RAFTLOCK_DATA_DIR?", "RAFTLOCK_EXPCT": "Did you mean RAFTLOCK_EXPECT?",
-		// These belong to other programs and to tests.
-		"RAFTLOCK_TOKEN": "", "RAFTLOCK_LOCK": "", "RAFTLOCK_SEED": "", "RAFTLOCK_MUTANT": "", "RAFTLOCK_PYTHON": "", "RAFTLOCK_EVENTS": "",
-		"RAFTLOCK_PROGRAMS": "", "RAFTLOCK_SEARCH": "", "RAFTLOCK_SLOW": "",
-		"RAFTLOCK_SIDECAR": "", "RAFTLOCK_KEEP": "", "RAFTLOCK_TRACE": "", "RAFTLOCK_TRIALS": "", "RAFTLOCK_HOURS": "", "RAFTLOCK_OMIT": "",
-		"RAFTLOCK_FRAMES": "", "RAFTLOCK_FIRE": "", "RAFTLOCK_QUIET": "", "RAFTLOCK_SCHEDULES": "", "RAFTLOCK_TEST_HELPER": "", "RAFTLOCK_SESSIONS": "",
-		"DATADIR": "",
+		"RAFTLOCK_DATADIR": "did you mean RAFTLOCK_DATA_DIR?", "RAFTLOCK_LOGLEVEL": "did you mean RAFTLOCK_LOG_LEVEL?",
+		"RAFTLOCK_data_dir": "did you mean RAFTLOCK_DATA_DIR", "RAFTLOCK_EXPCT": "did you mean RAFTLOCK_EXPECT?",
+		"RAFTLOCK_PEERS": "RAFTLOCK_PEERS is ignored: no setting has this name\n",
+		// These belong to clients and to other programs.
+		"RAFTLOCK_TOKEN": "", "RAFTLOCK_LOCK": "", "RAFTLOCK_PERMIT": "", "RAFTLOCK_RUNS": "", "RAFTLOCK_SIDECAR": "", "DATADIR": "",
 	} {
 		code, _, errs := try(map[string]string{name: "x"}, "", "config", "check", "--expect", "1")
 		if code != 0 || !strings.Contains(errs, want) || want == "" && errs != "" {
@@ -235,7 +231,7 @@ func TestUTF32IsNeverMisread(t *testing.T) {
 
 func TestSettingsThatEndWithinACharacterAreRefused(t *testing.T) {
 	path := written(t, "\xff\xfe#\x00\n\x00#")
-	if code, _, errs := try(nil, path, "config", "show"); code == 0 || !strings.Contains(errs, ":2: the line has an incomplete UTF-16") {
+	if code, _, errs := try(nil, path, "config", "show"); code == 0 || !strings.Contains(errs, ":2: the line is not UTF-8, or has a damaged character") {
 		t.Errorf("%d, %s", code, errs)
 	}
 }
@@ -254,6 +250,20 @@ func TestAMisspeltProtectiveVariableIsAnError(t *testing.T) {
 		code, _, errs := try(map[string]string{c.variable: policy}, "", "config", "check", "--config", written(t, "expect: 1\n"+c.file))
 		if code != c.code || !strings.Contains(errs, c.says) {
 			t.Errorf("%s with %q: got status %d and %q, want %d and %q", c.variable, c.file, code, errs, c.code, c.says)
+		}
+	}
+}
+
+func TestOtherSpellingsAreRefused(t *testing.T) {
+	for argument, want := range map[string]string{
+		"--http=http://127.0.0.1:80/": "give host:port",
+		"--metrics-addr=http://:7952": "host:port",
+		"--bind=[::1]":                "is not an IP address",
+		"--advertise=[::1]":           "is not an IP address",
+		`--join="a,b",c`:              "has a quotation mark",
+	} {
+		if code, _, errs := try(nil, "", "config", "check", "--expect", "1", argument); code != 64 || !strings.Contains(errs, want) {
+			t.Errorf("%s: got status %d and %q, want 64 and %q", argument, code, errs, want)
 		}
 	}
 }

@@ -28,14 +28,22 @@ func TestMetricsLocksInEveryForm(t *testing.T) {
 	}
 }
 
+func TestALabelKeepsItsSpelling(t *testing.T) {
+	got := values(t, nil, "--config", written(t, "Metrics_Locks: {Night_Run: x}\nZONE: a\n"))
+	if got["metrics-locks"] != "[Night_Run=x]" || got["zone"] != "a" {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestMetricsLocksMistakes(t *testing.T) {
 	for value, want := range map[string]string{
 		"[jobs/*]":                       "give a label and a pattern",
 		"{my job: x}":                    "a label has 1 to 63",
 		"=x":                             "a label has 1 to 63",
+		"{a=b: c}":                       "write one name and one text",
 		"a=":                             "pattern: must be given",
-		"{a: }":                          "write one name and one text",
-		"{a: [x, y]}":                    "write one name and one text",
+		"{a: }":                          "the value is missing",
+		"{a: [x, y]}":                    "expected one value",
 		`{a: "x\ty"}`:                    "pattern: must not contain control characters",
 		"a=" + strings.Repeat("x", 2000): "pattern: must be at most",
 		"a=x,a=y":                        "given twice",

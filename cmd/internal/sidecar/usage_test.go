@@ -11,17 +11,17 @@ func TestHints(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"start"}, "raftlock-sidecar starts the agent without a command"},
-		{[]string{"status"}, "as in raftlock status"},
-		{[]string{"confg"}, "did you mean raftlock-sidecar config?"},
-		{[]string{"config", "chekc"}, "did you mean raftlock-sidecar config check?"},
-		{[]string{"versoin"}, "did you mean raftlock-sidecar version?"},
-		{[]string{"—dev"}, "type --dev"},
-		{[]string{"sidecar.yaml"}, "--config sidecar.yaml"},
-		{[]string{"config", "check", "sidecar.yaml"}, "--config sidecar.yaml"},
-		{[]string{"--insecure-plaintext", "true"}, "write --flag=true"},
-		{[]string{"--datadir", "/x"}, "did you mean --data-dir?"},
-		{[]string{"-dev"}, "did you mean --dev?"},
+		{[]string{"start"}, "The agent starts without a command"},
+		{[]string{"status"}, "locks and status are commands of raftlock"},
+		{[]string{"confg"}, "did you mean config?"},
+		{[]string{"config", "chekc"}, "did you mean check?"},
+		{[]string{"versoin"}, "did you mean version?"},
+		{[]string{"—dev"}, "give settings as --flag=value"},
+		{[]string{"sidecar.yaml"}, "--config FILE"},
+		{[]string{"config", "check", "sidecar.yaml"}, "--config FILE"},
+		{[]string{"--insecure-plaintext", "true"}, "--flag=value"},
+		{[]string{"--datadir", "/x"}, "did you mean data-dir?"},
+		{[]string{"-dev"}, "unknown shorthand flag"},
 		{[]string{"--expect", "five"}, `--expect: "five" is not a whole number`},
 		{[]string{"--election-timeout", "10"}, "write 10s for seconds"},
 	} {

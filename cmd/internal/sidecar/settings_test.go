@@ -12,9 +12,9 @@ func TestForeignSyntaxGetsAWarning(t *testing.T) {
 			"zone: ${ZONE}", "zone: $ZONE", "name: $(hostname)", `zone: "{{zone}}"`, "name: web-%H", `zone: "%ZONE%"`, "zone: <your-zone>",
 			"audit-log: /var/log/$HOST.log", "initial: [$A, $B, $C]",
 		},
-		"the punctuation is part": {"initial: h1; h2; h3", "initial: h1| h2| h3", "zone: a;", "name: h1,", "metrics-locks: a=x; b=y"},
-		"the comment is part":     {"zone: a#rack", "data-dir: /srv/locks // fast disk"},
-		"mark or bracket is part": {"initial: (h1, h2, h3)", "initial: h1, h2, h3]", `zone: a"`},
+		"punctuation":       {"initial: h1; h2; h3", "initial: h1| h2| h3", "zone: a;", "name: h1,", "metrics-locks: a=x; b=y"},
+		"comments":          {"zone: a#rack", "data-dir: /srv/locks // fast disk"},
+		"part of the value": {"initial: (h1, h2, h3)", "initial: h1, h2, h3]", `zone: a"`},
 	} {
 		for _, line := range lines {
 			path := written(t, line+"\nexpect: 3\njoin: h1\ninsecure-plaintext: true\n")
@@ -27,7 +27,7 @@ func TestForeignSyntaxGetsAWarning(t *testing.T) {
 }
 
 func TestOrdinarySyntaxGetsNoWarning(t *testing.T) {
-	t.Setenv("HOME", "/srv/locks")
+	t.Setenv("HOME", t.TempDir())
 	code, _, errs := try(nil, "", "config", "check", "--insecure-plaintext", "--name", "h1", "--expect", "3", "--initial", "h1, h2, h3,", "--zone", `"eu-west-1a"`,
 		"--join", "[::1]:7946,[::1]", "--data-dir", "$HOME/data", "--metrics-locks", "jobs=cron/*")
 	if code != 0 || errs != "" {
