@@ -178,3 +178,7 @@ func flagName(name string) string {
 func variable(flag string) string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
+
+// isSocket reports whether clients use the flag's environment variable too, to find their
+// agent.
+func isSocket(flag string) bool { return flag == "socket" || flag == "admin-socket" }

@@ -3,11 +3,17 @@
 package sidecar
 
 import (
+	"errors"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
+
+	"github.com/spf13/pflag"
 
 	"github.com/raftlock/raftlock/agent/daemon/options"
 )
@@ -67,4 +73,50 @@ func (f *flags) isForUnit(settingsFile string) bool {
 func isDefaultFile(path string) bool {
 	whole, err := filepath.Abs(path)
 	return err == nil && whole == defaultFile
+}
+
+// socketUnit is the unit that creates the application socket for raftlock.service.
+const socketUnit = "raftlock.socket"
+
+// useUnitsSocket makes a check see the socket's group as raftlock.service would, and returns the error that
+// the service would get for it. A check has no socket from systemd, so it reads the unit.
+func (f *flags) useUnitsSocket(settingsFile string) error {
+	unit := readUnit(socketUnit)
+	socket := unit.last("ListenStream")
+	if socket == "" || !f.isForUnit(settingsFile) || !systemdRuns() {
+		return nil
+	}
+	info, err := os.Stat(socket)
+	if err != nil { // the unit does not run
+		f.opt.UnitGroup = unit.last("SocketGroup")
+		return nil
+	}
+	f.opt.UnitGroup = strconv.Itoa(int(info.Sys().(*syscall.Stat_t).Gid))
+	if f.opt.SocketGroup == "" {
+		return nil
+	}
+	return f.opt.CheckActivatedGroup(socket)
+}
+
+// credentialsVariable names the directory in which a service manager puts the credentials of a
+// service (systemd.exec(5)).
+const credentialsVariable = "CREDENTIALS_DIRECTORY"
+
+// keyCredential is the name of the credential that has the cluster's key.
+const keyCredential = "raftlock.key"
+
+// useCredential defaults --key-file to the systemd credential raftlock.key, if that exists.
+// systemd leaves the credential out on hosts that have no key.
+func (f *flags) useCredential(s *pflag.FlagSet, env map[string]string) error {
+	flag, directory := s.Lookup("key-file"), env[credentialsVariable]
+	if directory == "" || flag.Changed || f.opt.Role == options.RoleTenant {
+		return nil
+	}
+	path := filepath.Join(directory, keyCredential)
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	f.origins[flag.Name] = "the credential " + keyCredential
+	f.opt.KeyIsCredential = true
+	return flag.Value.Set(path)
 }

@@ -3,10 +3,15 @@
 package sidecar
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"syscall"
 )
+
+// errRestartInPlace makes the agent re-exec itself. After a recovery, exiting would stop the container, and
+// kill the CLI command that waits there for the restart. After a change of address, nobody may be there to restart it.
+var errRestartInPlace = errors.New("restarting the agent")
 
 // startAgain replaces this program with the one at path. It returns only if that fails.
 func startAgain(path string) {
