@@ -45,8 +45,8 @@ func TestTenantTokenAndCert(t *testing.T) {
 	}
 }
 
-// No sidecar can log in with this file, so its hash would be of no use.
-func TestTokenInUTF32HasNoHash(t *testing.T) {
+// No sidecar can log in with such a file, so its hash would be of no use.
+func TestUnreadableTokenHasNoHash(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "token")
 	for _, saved := range []string{"\xff\xfe\x00\x00r\x00\x00\x00", "\xff\xfer\x00\n", "r\xfc"} {
 		if err := os.WriteFile(path, []byte(saved), 0o600); err != nil {
