@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -23,14 +22,11 @@ import (
 // workflowVariable holds a workflow. If it is set, the test binary is the GitHub worker that runs it.
 const workflowVariable = "DOCS_TEST_WORKFLOW"
 
-// envCondition is the only kind of "if:" that the worker knows.
-var envCondition = regexp.MustCompile(`^env\.(\w+) == '(\w+)'$`)
-
 // githubWorker imitates Runner.Worker, the process that a self-hosted runner starts for each job. It
 // is the parent of the steps' shells, and kills their orphans before it exits.
 func githubWorker(workflow string) error {
 	var parsed struct {
-		Jobs map[string]struct{ Steps []struct{ If, Run string } }
+		Jobs map[string]struct{ Steps []struct{ Run string } }
 	}
 	if err := yaml.Unmarshal([]byte(workflow), &parsed); err != nil {
 		return err
@@ -40,20 +36,8 @@ func githubWorker(workflow string) error {
 	cancels := make(chan os.Signal, 3)
 	signal.Notify(cancels, syscall.SIGINT, syscall.SIGTERM, syscall.SIGUSR1)
 
-	const envFile = ".git/github-env"
 	for _, step := range parsed.Jobs["deploy"].Steps {
-		added, _ := os.ReadFile(envFile) // it is missing until a step writes it
-		if step.If != "" {
-			m := envCondition.FindStringSubmatch(step.If)
-			if m == nil {
-				return fmt.Errorf("unknown condition %q", step.If)
-			}
-			if !strings.Contains(string(added), m[1]+"="+m[2]+"\n") {
-				continue
-			}
-		}
-		env := append(strings.Fields(string(added)), tracking, "GITHUB_ENV="+envFile)
-		if err := githubStep(step.Run, env, cancels); err != nil {
+		if err := githubStep(step.Run, []string{tracking}, cancels); err != nil {
 			return err
 		}
 	}

@@ -118,6 +118,7 @@ var pipelineCases = map[string]func(p pipeline){
 		p.wantStatus(0, a)
 		p.wantEvents("a upload", "a activate")
 	},
+	"a cancelled deploy cleans up under the lock": cancelledScript,
 	"the next deploy waits for a killed one": func(p pipeline) {
 		a, b := p.deploySlowly("a"), p.queue("b", 1)
 		p.cancelHard(a)
@@ -129,7 +130,6 @@ var pipelineCases = map[string]func(p pipeline){
 	},
 }
 
-// cancelledScript is for the recipes that use deploy.sh. The other one's steps get no signal before SIGKILL.
 func cancelledScript(p pipeline) {
 	a, b := p.deploySlowly("a"), p.queue("b", 1)
 	p.runner.cancel[0](a.PID())
@@ -192,7 +192,7 @@ func failedPipe(p pipeline) {
 func TestPipeline(t *testing.T) {
 	needs.Programs(t, "git", "flock")
 	page := runBy(t, "docs/pipeline.md", t.Name())
-	if len(page) != 4 {
+	if len(page) != 3 {
 		t.Fatalf("the page has %d blocks for this test", len(page))
 	}
 	var jobs map[string]struct{ Script []string }
@@ -206,7 +206,7 @@ func TestPipeline(t *testing.T) {
 		tryPipeline(t, gitlab(lines), strings.Replace(page[0].text, "./upload.sh", "false | tee log", 1), failedPipe)
 	})
 	for name, runner := range map[string]ciRunner{
-		"GitHub": github(page[1].text), "GitLab": gitlab(lines), "Jenkins": jenkins(lines[0]), "GitHub with steps": github(page[3].text),
+		"GitHub": github(page[1].text), "GitLab": gitlab(lines), "Jenkins": jenkins(lines[0]),
 	} {
 		t.Run(name, func(t *testing.T) {
 			for what, check := range pipelineCases {
@@ -214,9 +214,6 @@ func TestPipeline(t *testing.T) {
 			}
 			if name == "GitHub" || name == "Jenkins" {
 				t.Run("a slow clean-up gets a second signal", func(t *testing.T) { tryPipeline(t, runner, page[0].text, signalledAgain) })
-			}
-			if name != "GitHub with steps" {
-				t.Run("a cancelled deploy cleans up under the lock", func(t *testing.T) { tryPipeline(t, runner, page[0].text, cancelledScript) })
 			}
 		})
 	}
