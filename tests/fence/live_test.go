@@ -52,7 +52,7 @@ func followGuideOnTableInUse(p *project) {
 	for _, step := range []string{
 		blocks(p.t, guide, "3. Make the table require the fence", 1)[0],
 		blocks(p.t, reference, "A lock for each row", 1)[0],
-		blocks(p.t, reference, "Write without a lock", 2)[0],
+		blocks(p.t, reference, "Write without a lock", 1)[0],
 	} {
 		c.run("BEGIN;" + p.pg.fence("report", 2) + "LOCK reports, orders IN ROW EXCLUSIVE MODE;")
 		p.succeeds(install)

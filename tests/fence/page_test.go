@@ -33,7 +33,7 @@ func followGuide(p *project) {
 		command, output, _ := strings.Cut(strings.TrimPrefix(check, "$ "), "\n")
 		p.fails(command, strings.TrimRight(output, ".\n"))
 	}
-	p.succeeds(blocks(p.t, reference, "Write without a lock", 2)[0])
+	p.succeeds(blocks(p.t, reference, "Write without a lock", 1)[0])
 	p.writesUntilStale(p.pg, steps[1], "1", "stale token")
 
 	c := p.pg.connect(p.t)
@@ -60,7 +60,15 @@ func followGuide(p *project) {
 // The table's owner is no superuser, and the foreign key is deferred, as Django's are.
 func followRestore(p *project) {
 	needs.Programs(p.t, "pg_dump", "pg_restore")
-	restore := blocks(p.t, reference, "Write without a lock", 2)[1]
+	const restore = `pg_restore -a -t reports -f reports.sql shop.dump && psql --set ON_ERROR_STOP=1 <<'END'
+BEGIN;
+ALTER TABLE public.reports DISABLE TRIGGER fenced;
+\i reports.sql
+SET CONSTRAINTS ALL IMMEDIATE;
+ALTER TABLE public.reports ENABLE TRIGGER fenced;
+COMMIT;
+END
+`
 	c := p.pg.connect(p.t)
 	c.run(`CREATE TABLE authors (id int PRIMARY KEY); INSERT INTO authors VALUES (1);
 		ALTER TABLE reports ADD author int REFERENCES authors DEFERRABLE INITIALLY DEFERRED;
