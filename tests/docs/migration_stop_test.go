@@ -22,9 +22,9 @@ say ends
 `
 
 // containerCommand returns the first command in the manifest that the named test runs.
-func containerCommand(t *testing.T, test string) []string {
+func containerCommand(t *testing.T, page, test string) []string {
 	t.Helper()
-	line := regexp.MustCompile(`command: .*`).FindString(runBy(t, "docs/migration.md", test)[0].text)
+	line := regexp.MustCompile(`command: .*`).FindString(runBy(t, page, test)[0].text)
 	var container struct{ Command []string }
 	if err := yaml.Unmarshal([]byte(line), &container); err != nil || container.Command == nil {
 		t.Fatalf("no command in %q: %v", line, err)
@@ -44,8 +44,8 @@ func TestStoppedContainerOfAMigration(t *testing.T) {
 	}{
 		"the script":         {[]string{"sh", "-c", script}, true},
 		"the script in bash": {[]string{"bash", "--posix", "-c", script}, true},
-		"with the sidecar":   {containerCommand(t, "TestMigrationWithTheSidecar"), true},
-		"an init container":  {containerCommand(t, "TestMigrationWithNodeAgents"), false},
+		"with the sidecar":   {containerCommand(t, "docs/migration.md", "TestMigrationWithTheSidecar"), true},
+		"an init container":  {containerCommand(t, "deploy/README.md", "TestMigrationWithNodeAgents"), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

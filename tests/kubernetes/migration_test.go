@@ -11,9 +11,9 @@ import (
 )
 
 // migrationBlock returns this test's manifest, with the image that has the scripts of testdata/shop.
-func (s *site) migrationBlock() string {
+func (s *site) migrationBlock(page string) string {
 	s.Helper()
-	return strings.ReplaceAll(s.blocks("migration.md")[0], "registry.example.com/web:1.0", "raftlock-shop:1.0")
+	return strings.ReplaceAll(s.blocks(page)[0], "registry.example.com/web:1.0", "raftlock-shop:1.0")
 }
 
 func TestMigrationWithTheSidecar(t *testing.T) {
@@ -24,7 +24,7 @@ func TestMigrationWithTheSidecar(t *testing.T) {
 	s.sh("kubectl create namespace " + team)
 	s.install(`--set voters=1 --set-json 'tenants={"` + team + `": {}}'`)
 	s.awaitPolicy(team, "tenant")
-	s.write("web.yaml", s.migrationBlock())
+	s.write("web.yaml", s.migrationBlock("migration.md"))
 	s.checkMigration(team, team+"/shop-schema", "web")
 }
 
@@ -44,7 +44,7 @@ spec:
   template:
     metadata: {labels: {app: web}}
     spec:`
-	s.write("web.yaml", deployment+strings.ReplaceAll("\n"+s.migrationBlock(), "\n", "\n      "))
+	s.write("web.yaml", deployment+strings.ReplaceAll("\n"+s.migrationBlock("../deploy/README.md"), "\n", "\n      "))
 	s.checkMigration(s.namespace, "shop-schema", "migrate")
 }
 

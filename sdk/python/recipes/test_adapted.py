@@ -77,7 +77,8 @@ CELERY = "-m celery --app service worker --beat --queues report --concurrency 1 
 
 def recipe(test: str, *changes: tuple[str, str]) -> str:
     """Return the block that names this test. Each change is a pattern and its replacement."""
-    page = (ROOT / "docs/schedulers.md").read_text() + (ROOT / "docs/asyncio.md").read_text()
+    pages = "docs/schedulers.md", "docs/asyncio.md", "sdk/python/recipes/README.md"
+    page = "".join((ROOT / path).read_text() for path in pages)
     code: str = re.findall(rf"<!-- run by: {test} -->\n```python\n(.*?)```", page, re.S)[0]
     for pattern, replacement in changes:
         code, count = re.subn(pattern, replacement, code)
