@@ -25,13 +25,13 @@ func TestSpring(t *testing.T) {
 		t.Fatal(err)
 	}
 	jobs := readSection(t, "docs/spring.md", "ShedLock").code("java")
-	jobs = replace(t, jobs, `class Jobs \{`, "$0"+readSection(t, "docs/spring.md", "ShedLock without Boot's scheduler").code("java"))
+	jobs = replace(t, jobs, `class Jobs \{`, "$0"+readSection(t, "sdk/java/SPRING.md", "ShedLock without Boot's scheduler").code("java"))
 	p.write("Jobs.java", replace(t, jobs, `\*/\d+`, "*/5"))
 	jobs = replace(t, jobs, `\*/\d+`, "*/20")
 	jobs = replace(t, jobs, `Report\.write.*`, javaPrintsRun)
 	p.write("TwoJobs.java", replace(t, jobs, `class Jobs \{`,
 		`class TwoJobs { @Scheduled(fixedDelay = 1) public void slow() throws Exception { Thread.sleep(Long.MAX_VALUE); }`))
-	p.write("Leadership.java", readSection(t, "docs/spring.md", "Spring's leader initiator").code("java"))
+	p.write("Leadership.java", readSection(t, "sdk/java/SPRING.md", "Spring's leader initiator").code("java"))
 	p.write(".mvn/jvm.config", "-XX:TieredStopAtLevel=1")
 	p.run(maven("dependency:copy-dependencies")...)
 	path := strings.Join([]string{p.dir, filepath.Join(root, "sdk/java/target/classes"), p.dir + "/target/dependency/*"}, ":")
