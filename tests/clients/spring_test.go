@@ -17,7 +17,8 @@ import (
 	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
-// TestSpring runs the recipes of docs/spring.md without Boot in two JVMs, through an outage, a revocation and a shutdown.
+// TestSpring runs the recipes of docs/spring.md and sdk/java/SPRING.md without Boot in two JVMs, through an outage,
+// a revocation and a shutdown.
 func TestSpring(t *testing.T) {
 	t.Setenv("RAFTLOCK_SIDECAR", filepath.Join(bin, "raftlock-sidecar"))
 	p := project{t: t, dir: t.TempDir(), agent: &devagent.Agent{}}
