@@ -1,3 +1,5 @@
+// Package yamldoc reads the YAML files that people and templates write: settings, policies and tenants.
+// It checks their structure and words their errors. What the keys and values mean is up to the caller.
 package yamldoc
 
 import (
