@@ -2,7 +2,7 @@ package finding
 
 import (
 	"fmt"
-	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,10 +14,9 @@ const pageHead = `# Findings
 
 <!-- written by make reference from api/finding/table.go -->
 
-This page lists what an agent can report in [its status](status.md), and links to the page that says more. It shows how each finding begins, in one of its wordings, with braces for values. The status has the whole text, and the cure if the observation proves one.
+This page lists what an agent can report in [its status](status.md), and links to the page that says more. Search it for the words that you see. Words in braces stand for values. If the cure is known, the status prints it too.
 
-Scripts find the list under ` + "`findings` in `raftlock status --json` and in `GET /cluster/info`. Compare the `code`, because the words can change. If you cannot find your words here, follow the field `manual`" + `.
-`
+Scripts find the list under ` + "`findings` in `raftlock status --json` and in `GET /cluster/info`. Compare the `code`, because the words can change.\n"
 
 // Advice has no section: it is not in the JSON, and the status prints all that there is to say.
 var sections = []struct {
@@ -38,7 +37,7 @@ func TestReferenceIsFresh(t *testing.T) {
 		fmt.Fprintf(&page, "\n## %s\n\n%s\n\n", s.title, s.intro)
 		for i, r := range Table {
 			if r.Severity == s.severity && index(&Finding{Code: r.Code}) == i {
-				fmt.Fprintf(&page, "- [`%s`](%s): `%s`\n", r.Code, strings.TrimPrefix(r.Manual, "docs/"), wording(r))
+				fmt.Fprintf(&page, "- [`%s`](%s): `%s`\n", r.Code, strings.TrimPrefix(r.Manual, "docs/"), strings.Join(wordings(r), "`\n    - or `"))
 			}
 		}
 	}
@@ -47,22 +46,13 @@ func TestReferenceIsFresh(t *testing.T) {
 	}
 }
 
-var (
-	onlyPlaceholder = regexp.MustCompile(`^\{[^}]*\}$`)
-	// firstClause matches five or more words, up to where the details or the consequences begin.
-	firstClause = regexp.MustCompile(`^((?:\S+ ){4,}?\S+)(?:: |; |, so |, because |, which )`)
-)
-
-// wording returns the beginning of the first text of r's code that is more than a placeholder, if there is one.
-func wording(r *Row) string {
+// wordings returns every text of r's code once.
+func wordings(r *Row) []string {
+	var texts []string
 	for _, other := range Table {
-		if other.Code != r.Code || onlyPlaceholder.MatchString(other.Text) {
-			continue
+		if other.Code == r.Code && !slices.Contains(texts, other.Text) {
+			texts = append(texts, other.Text)
 		}
-		if m := firstClause.FindStringSubmatch(other.Text); m != nil {
-			return m[1]
-		}
-		return other.Text
 	}
-	return r.Text
+	return texts
 }
