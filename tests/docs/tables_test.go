@@ -94,7 +94,7 @@ var others = []string{
 	"global",                                // git config
 	"now", "since", "strict", "build", "rm", // systemctl, journalctl, mypy, docker
 	"from-file", "for", "labels", "restart", "image", "image-pull-policy", "command", "dry-run", "local", "external-name", "cert", "key", // kubectl
-	"set", "set-json", "create-namespace", "force-conflicts", "api-versions", // helm
+	"set", "set-json", "create-namespace", "force-conflicts", "take-ownership", "server-side", "api-versions", // helm
 	"disable-triggers", "routines", "init-command", "liquibase", "changeset", // pg_dump, mysqldump, mysql, Liquibase
 	"queues", "graceful-signal", // Celery, huey
 	"enable-feature",                // prometheus

@@ -18,7 +18,7 @@ import (
 	"github.com/raftlock/raftlock/trust"
 )
 
-// TenantPort configure the port for tenants' sidecars.
+// TenantPort configures the port for tenants' sidecars.
 type TenantPort struct {
 	// File lists the tenants. Without one, the agent has no such port.
 	File string
