@@ -32,6 +32,10 @@ type Walker struct {
 
 // Fail records a mistake, with the file, the line of n, and the key whose value is being read.
 func (w *Walker) Fail(n *yaml.Node, format string, args ...any) {
+	if len(w.errs) >= errorsMax {
+		w.errs = append(w.errs, nil) // only counted: wording each would search a long line again and again
+		return
+	}
 	line := min(max(n.Line, 1), len(w.lines))
 	err := fmt.Errorf(format, args...)
 	if w.key != "" {
@@ -86,7 +90,7 @@ func (w *Walker) Each(n *yaml.Node, read func(key, value *yaml.Node)) {
 	outer := w.key
 	seen := map[string]int{}
 	for pair := range slices.Chunk(n.Content, 2) {
-		key := *resolve(pair[0])
+		key := *w.resolve(pair[0])
 		w.key = key.Value
 		if w.Normalize != nil {
 			key.Value = w.Normalize(key.Value)
@@ -98,7 +102,7 @@ func (w *Walker) Each(n *yaml.Node, read func(key, value *yaml.Node)) {
 			w.Fail(&key, "given twice, first in line %d: keep one", seen[key.Value])
 		default:
 			seen[key.Value] = key.Line
-			read(&key, resolve(pair[1]))
+			read(&key, w.resolve(pair[1]))
 		}
 	}
 	w.key = outer
@@ -127,7 +131,7 @@ func (w *Walker) Fields(n *yaml.Node, known Fields, mayBeEmpty ...string) {
 func (w *Walker) List(n *yaml.Node) (items []*yaml.Node) {
 	if w.is(n, yaml.SequenceNode, "expected a list: begin each item with a dash and a space") {
 		for _, item := range n.Content {
-			items = append(items, resolve(item))
+			items = append(items, w.resolve(item))
 		}
 	}
 	return items
@@ -162,11 +166,16 @@ func (w *Walker) is(n *yaml.Node, kind yaml.Kind, otherwise string) bool {
 }
 
 // IsNull reports whether n is a missing value: nothing, ~ or null.
-func IsNull(n *yaml.Node) bool { return n.ShortTag() == "!!null" }
+func IsNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" }
 
-func resolve(n *yaml.Node) *yaml.Node {
+// resolve follows an alias. It refuses another program's tag, which the parser takes out of the value:
+// "prefix: !shop/" would be empty, and "!ENV DIR" would be DIR.
+func (w *Walker) resolve(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		return n.Alias
+	}
+	if !strings.HasPrefix(n.ShortTag(), "!!") {
+		w.Fail(n, "a word that begins with ! is a YAML tag, which has no meaning here: delete it, or put the value between quotes")
 	}
 	return n
 }

@@ -40,6 +40,8 @@ func TestValidFiles(t *testing.T) {
 	for file, want := range map[string]string{
 		"---\n---\na: Büro\u00a0𝄞\n---\n": "Büro\u00a0𝄞",
 		"# nothing\n":                     "",
+		"a: !!str 1\nb: '!x'\n":           "1 !x",
+		"--- !!null\na: x\n":              "x",
 		"A: x\nb:\n":                      "x",
 		"a: &x y\nb: [*x, z]\n":           "y y z",
 	} {
@@ -68,6 +70,8 @@ func TestErrorsNameTheLineAndNoSecret(t *testing.T) {
 		"b: x\na:\n":                   {"f:2: a: the value is missing"},
 		"a:\n- x\n-\n":                 {"f:3: a: the value is missing"},
 		"a: {x: secret}":               {"f:1: a: expected one value"},
+		"a: !secret/\n":                {"f:1: a: a word that begins with ! is a YAML tag"},
+		"a:\n- x\n- !ENV secret\n":     {"f:3: a: a word that begins with ! is a YAML tag"},
 		"[a]: x":                       {"f:1: a key must be a word"},
 	} {
 		for _, text := range savedForms(file) {
@@ -91,6 +95,14 @@ func TestDamagedTextIsRefused(t *testing.T) {
 func TestErrorsAreCapped(t *testing.T) {
 	_, err := readWords(strings.Repeat("a: x\n", 101))
 	if lines := strings.Split(fmt.Sprint(err), "\n"); len(lines) != 11 || lines[10] != "f: and 90 more" {
+		t.Errorf("got %v", err)
+	}
+}
+
+// Templates write JSON in one line. To word all these errors would take minutes.
+func TestManyErrorsInOneLine(t *testing.T) {
+	_, err := readWords("a: [" + strings.Repeat("[],", 100_000) + "]")
+	if !strings.HasSuffix(fmt.Sprint(err), "f: and 99990 more") {
 		t.Errorf("got %v", err)
 	}
 }
