@@ -4,6 +4,7 @@ package sidecar
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/netip"
 	"regexp"
@@ -32,10 +33,18 @@ func wrapSettings(s *pflag.FlagSet) {
 	})
 }
 
+// secret matches a cluster key, a login token, a ServiceAccount token or a private key. No setting takes one,
+// and errors, warnings and config show would print it.
+var secret = regexp.MustCompile(`rlk1:[\w-]{20}|rlt_[A-Z2-7]{26}|eyJ[\w-]+\.eyJ|PRIVATE KEY-----`)
+
+var errSecret = errors.New("the value is a key or token: save it in a file, and give that file's path as key-file, token-file, tls-key or tenants-key")
+
 // Set implements pflag.Value.
 func (s *setting) Set(text string) (err error) {
 	s.text, text = text, tidy(text)
 	switch {
+	case secret.MatchString(text):
+		err = errSecret
 	case s.Type() == "bool":
 		text, err = readBool(text)
 	case s.Type() == "int":
@@ -122,7 +131,9 @@ var bracketed = regexp.MustCompile(`^\[([^\[\]]*)\]$`)
 
 // add adds one pair, or all words of an item. A pair without "=" is left for the validation to refuse.
 func (l *list) add(item string) error {
-	item = tidy(item)
+	if item = tidy(item); secret.MatchString(item) {
+		return errSecret
+	}
 	if l.pairs {
 		if label, text, paired := strings.Cut(item, "="); paired {
 			item = tidy(label) + "=" + tidy(text)

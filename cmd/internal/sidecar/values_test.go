@@ -267,3 +267,28 @@ func TestOtherSpellingsAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestASecretInPlaceOfItsFileIsNotPrinted(t *testing.T) {
+	const hidden = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+	for name, value := range map[string]string{
+		"key-file":    "rlk1:" + hidden,
+		"join":        "rlk1:" + hidden,
+		"token-file":  "rlt_" + hidden,
+		"tenants-key": "eyJhbGc.eyJ" + hidden,
+		"tls-key":     "-----BEGIN PRIVATE KEY----- " + hidden,
+	} {
+		for _, given := range []struct {
+			environment map[string]string
+			arg         string
+		}{
+			{nil, "--" + name + "=" + value},
+			{map[string]string{variable(name): value}, "--config="},
+			{nil, "--config=" + written(t, name+": '"+value+"'")},
+		} {
+			code, stdout, stderr := try(given.environment, "", "config", "show", given.arg)
+			if code == 0 || !strings.Contains(stderr, "the value is a key or token") || strings.Contains(stdout+stderr, hidden) {
+				t.Errorf("%v: exit status %d, %s%s", given, code, stdout, stderr)
+			}
+		}
+	}
+}
