@@ -85,3 +85,9 @@ func TestOrdinaryBundlesGetNoWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestWarningsAreCapped(t *testing.T) {
+	if got := Warnings(strings.Repeat("-----BEGIN CERTIFICATE-----\n", 1000)); len(got) != warningsMax {
+		t.Errorf("got %d warnings, want %d", len(got), warningsMax)
+	}
+}
