@@ -20,11 +20,14 @@ const (
 // ending is the closing line, shown only after all steps have played.
 const ending = "Now take a lock yourself: the terminal in which the demo runs says what to type."
 
+// failure replaces the lines of a step that cannot go on.
+const failure = "This did not work out: something else was broken at the same time, or the cluster has fewer than three voters. Play it again."
+
 // Telling is the progress of the story.
 type Telling struct {
 	// Steps has the titles of all steps.
 	Steps []string `json:"steps"`
-	// Step is the number of the current or last played step, or 0 before the first.
+	// Step is the number of the current or last played step, or 0 before the first and after Stop.
 	Step    int  `json:"step"`
 	Playing bool `json:"playing"`
 	// Lines is the current step's narration so far.
@@ -68,6 +71,9 @@ func (s *Story) Play(step int) error {
 		for number <= last && s.tell(ctx, number) {
 			number++
 		}
+		if ctx.Err() != nil {
+			return // Stop or the next Play says what the page shows now
+		}
 		if number > len(steps) && step == 0 {
 			s.board.Change(func(st *State) { st.Story.Lines = append(st.Story.Lines, ending) })
 		}
@@ -76,11 +82,13 @@ func (s *Story) Play(step int) error {
 	return nil
 }
 
-// Stop ends the story, and waits for its goroutine to exit.
+// Stop ends the story, and waits for its goroutine to exit. It removes the story's lines, because the
+// faults that they describe are undone.
 func (s *Story) Stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.end()
+	s.board.Change(func(st *State) { st.Story.Step, st.Story.Playing, st.Story.Lines = 0, false, []string{} })
 }
 
 func (s *Story) end() {
@@ -109,7 +117,7 @@ func (s *Story) tell(ctx context.Context, number int) bool {
 	after := &teller{ctx: restoring, story: s}
 	after.restore()
 	if ctx.Err() == nil {
-		after.line("This did not work out: something else was broken at the same time, or the cluster has fewer than three voters. Play it again.")
+		s.board.Change(func(st *State) { st.Story.Lines = []string{failure} })
 	}
 	return false
 }

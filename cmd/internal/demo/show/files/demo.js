@@ -2,12 +2,25 @@
 
 import { $, make, write, short, clock, trouble, listen } from './dom.js';
 
+const answerTimeout = 10000; // milliseconds
+
 async function send(to, what) {
-  const answer = await fetch(to, {
-    method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(what),
-  }).catch(() => null);
-  trouble(answer && !answer.ok ? await answer.text() : '');
+  try {
+    const answer = await fetch(to, {
+      method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(what),
+      signal: AbortSignal.timeout(answerTimeout),
+    });
+    const refusal = answer.ok ? '' : await answer.text();
+    if (!lost) trouble(refusal);
+  } catch {
+    drawLost(true);
+  }
 }
+
+// A press puts another button in the place of the pressed one. The second click of a double click
+// must not press that one, and neither must an Enter key that is held down.
+addEventListener('click', (e) => { if (e.detail > 1) e.stopPropagation(); }, { capture: true });
+addEventListener('keydown', (e) => { if (e.repeat && e.key === 'Enter') e.preventDefault(); });
 
 function button(text, label, press) {
   const b = make('button', '', text);
@@ -157,17 +170,30 @@ function drawNews(news) {
 
 // ---- the story ----
 
-// The guided tour (story) replaces the introduction, until the visitor injects a fault after the tour.
+// The guided tour (story) replaces the introduction while it plays. If it reaches its end, its last
+// lines stay until the visitor injects a fault.
 const introduction = [...$('lines').children];
 let told = false;
 
+function introduce() {
+  if (!told) return;
+  told = false;
+  $('lines').className = '';
+  $('lines').replaceChildren(...introduction);
+  $('steps').querySelector('[aria-current]')?.removeAttribute('aria-current');
+}
+
 function act(what, name) {
-  if (!document.body.classList.contains('playing')) {
-    told = false;
-    $('lines').className = '';
-    $('lines').replaceChildren(...introduction);
-  }
+  if (!document.body.classList.contains('playing')) introduce();
   send('do', { do: what, name });
+}
+
+function drawPlaying(playing) {
+  document.body.classList.toggle('playing', playing);
+  const focused = document.activeElement === $('play') || document.activeElement === $('stop');
+  $('play').hidden = playing;
+  $('stop').hidden = !playing;
+  if (focused) (playing ? $('stop') : $('play')).focus();
 }
 
 function drawStory(story) {
@@ -179,36 +205,25 @@ function drawStory(story) {
       steps.append(e);
     });
   }
+  drawPlaying(story.playing);
+  if (!story.step) introduce();
   const lines = $('lines');
   if (story.playing && !told) lines.replaceChildren();
   told ||= story.playing;
+  if (!told) return;
   [...steps.children].forEach((e, i) => {
-    if (told && i + 1 === story.step) e.firstChild.setAttribute('aria-current', 'step');
+    if (i + 1 === story.step) e.firstChild.setAttribute('aria-current', 'step');
     else e.firstChild.removeAttribute('aria-current');
   });
-  if (!told) return;
   lines.className = 'told';
   while (lines.children.length > story.lines.length) lines.lastChild.remove();
   story.lines.forEach((text, i) => {
     if (!lines.children[i]) lines.append(make('p'));
     write(lines.children[i], text);
   });
-  document.body.classList.toggle('playing', story.playing);
-  if (follow && story.playing) $('hosts').scrollIntoView({ behavior: still.matches ? 'auto' : 'smooth' });
-  follow &&= !story.playing;
-  const focused = document.activeElement === $('play') || document.activeElement === $('stop');
-  $('play').hidden = story.playing;
-  $('stop').hidden = !story.playing;
-  if (focused) (story.playing ? $('stop') : $('play')).focus();
 }
 
-// On a narrow screen the hosts are below the story, so scroll to them when the story starts.
-let follow = false;
-
-function play(step) {
-  follow = matchMedia('(max-width: 1100px)').matches;
-  send('story', { step });
-}
+const play = (step) => send('story', { step });
 
 $('play').onclick = () => play(0);
 $('stop').onclick = () => send('story', { stop: true });
@@ -227,15 +242,26 @@ function draw(state) {
   drawStory(state.story);
 }
 
+const title = document.title;
 let lost = false;
+
+// Says that the demo does not answer, or takes that back. Only a new state takes it back.
+function drawLost(now) {
+  if (lost === now) return;
+  lost = now;
+  document.body.classList.toggle('lost', lost);
+  document.title = lost ? `${title} does not answer` : title;
+  trouble(lost ? 'The demo does not answer. If it has ended, start it again, and open its new link.' : '');
+  if (!lost) return;
+  write($('leader'), 'This is their last known state.');
+  drawPlaying(false);
+  introduce();
+}
+
 listen('state', {
   receives(state) {
-    if (lost) trouble('');
-    lost = false;
+    drawLost(false);
     draw(state);
   },
-  fails() {
-    lost = true;
-    trouble('The demo does not answer. If it has ended, start it again, and open its new link.');
-  },
+  fails: () => drawLost(true),
 });
