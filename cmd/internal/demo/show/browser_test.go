@@ -44,11 +44,6 @@ func TestPageInBrowser(t *testing.T) {
 	p.Click("Bring back n2")
 	p.Click("Bring back n3")
 
-	// On a narrow page no button moves away while the lock goes from one to the next.
-	p.Picture(600, 800, false)
-	p.Until(`document.querySelector("#hosts .holds") && new Set([...document.querySelectorAll("#hosts > li")].map((e) => e.offsetHeight)).size === 1`)
-	p.Picture(1280, 900, false) // a narrow page scrolls when a story begins, so a click could miss
-
 	p.Click("Pause Ben")
 	p.Sees(host("3")+" .worker", "paused")
 	p.Click("Resume Ben")
@@ -57,17 +52,46 @@ func TestPageInBrowser(t *testing.T) {
 	// Each step of the story, then all of them.
 	for _, c := range []struct{ press, says string }{
 		{"Play step 1", "Four programs"}, {"Play step 2", "One of them leads"}, {"Play step 3", "can be paused"},
-		{"Stop the story", "can be paused"}, {"Tell me the story", "Four programs"},
+		{"Stop the story", "The brass disc is the lock."}, {"Tell me the story", "Four programs"},
 	} {
 		p.Click(c.press)
 		p.Sees("#lines", c.says)
 	}
 	p.Sees("[aria-current]", "1. Taking turns")
+
+	// On a phone, all that the story speaks of is in view.
+	p.Picture(390, 664, false)
+	p.Until(`[...document.querySelectorAll(".worker, #book li:nth-child(-n+3), #lines, #stop")].map((e) => e.getBoundingClientRect())
+		.every((r) => r.height > 0 && r.top >= 0 && r.bottom <= innerHeight && r.right <= innerWidth)`)
 	p.Click("Stop the story")
 	p.Sees("#play", "Tell me the story")
+	p.Until(`!document.querySelector("[aria-current]")`)
+
+	// On a narrow page no button moves away while the lock goes from one to the next.
+	p.Picture(600, 800, false)
+	p.Until(`document.querySelector("#hosts .holds") && new Set([...document.querySelectorAll("#hosts > li")].map((e) => e.offsetHeight)).size === 1`)
+
 	p.Click("Kill n3")
-	p.Sees("#lines", "The brass disc is the lock.") // the explanation is back
 	end()
 	demo.board.Report("Ben", Waits, 0)
 	p.Sees(host("3")+" .worker", "waits for its agent")
+
+	// From here on, no press gets an answer. The second click of a double click is no press.
+	var presses int
+	p.Read(`{
+		let presses = 0;
+		window.fetch = async () => { presses++; throw new TypeError("Failed to fetch"); };
+		for (const detail of [1, 2]) document.querySelector("#play").dispatchEvent(new MouseEvent("click", { detail }));
+		presses;
+	}`, &presses)
+	if presses != 1 {
+		t.Errorf("a double click made %d presses", presses)
+	}
+	p.Sees("#trouble", "does not answer")
+	p.Click("Kill n1")
+	p.Sees("#trouble", "does not answer")
+	p.Sees("#leader", "last known state")
+	demo.board.Tell("the demo answers again")
+	p.Sees("#leader", "leads")
+	p.Until(`document.querySelector("#trouble").hidden`)
 }

@@ -163,7 +163,7 @@ func TestStory(t *testing.T) {
 	}
 }
 
-// Whoever stops the story gets back a cluster that works.
+// Whoever stops the story gets back a cluster that works, and no line that says otherwise.
 func TestStoryIsStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		demo := newCluster()
@@ -179,7 +179,7 @@ func TestStoryIsStopped(t *testing.T) {
 		if want := []string{"kill n1", "restore n1"}; !slices.Equal(demo.did, want) {
 			t.Errorf("did %q, want %q", demo.did, want)
 		}
-		if told := demo.telling(t); told.Playing {
+		if told := demo.telling(t); told.Playing || told.Step != 0 || len(told.Lines) != 0 {
 			t.Errorf("%+v", told)
 		}
 	})
