@@ -1,10 +1,12 @@
 package runner
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync"
 	"time"
@@ -32,6 +34,8 @@ const (
 	obstacleAgain = 30 * time.Second
 	// obstacleTimeout limits one check. An agent without a leader responds within this time.
 	obstacleTimeout = 3 * time.Second
+	// readyTimeout is the part of obstacleTimeout that /readyz may take.
+	readyTimeout = 500 * time.Millisecond
 	// holderLookupTimeout limits the time to find the holder after the wait has ended.
 	holderLookupTimeout = 500 * time.Millisecond
 )
@@ -126,8 +130,10 @@ func (w Waiting) obstacle(ctx context.Context) string {
 	} else if err != nil {
 		return nobody
 	}
-	_ = conn.Close()
-	s, err := w.Client.Status(briefstatus.Ask(ctx)) // a full status would list every agent
+	if isReady(ctx, conn) { // even a brief status makes the leader confirm its quorum, and many runs may wait
+		return ""
+	}
+	s, err := w.Client.Status(briefstatus.Ask(ctx))
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nobody
@@ -143,6 +149,20 @@ func (w Waiting) obstacle(ctx context.Context) string {
 		return errortext.Drained
 	}
 	return ""
+}
+
+// isReady asks for /readyz, which costs the leader nothing, and closes conn. It returns false after any error.
+func isReady(ctx context.Context, conn net.Conn) bool {
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	_, err := io.WriteString(conn, "GET /readyz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
+	if err != nil {
+		return false
+	}
+	answer, _ := io.ReadAll(io.LimitReader(conn, 4<<10))
+	return bytes.HasPrefix(answer, []byte("HTTP/1.1 200 "))
 }
 
 // heldError is the error of a wait that ended while somebody else held the lock.
