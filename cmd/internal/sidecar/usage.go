@@ -3,6 +3,7 @@
 package sidecar
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -29,8 +30,13 @@ func explainFlag(cmd *cobra.Command, err error) error {
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		return fmt.Errorf("--%s: %w", invalid.GetFlag().Name, invalid.Unwrap())
 	}
-	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && unknown.GetSpecifiedShortnames() == "" {
-		return fmt.Errorf("%w%s", err, didYouMean(similar(flagName(unknown.GetSpecifiedName()), names(cmd.Flags(), nil))))
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		word := cmp.Or(unknown.GetSpecifiedShortnames(), unknown.GetSpecifiedName()) // -dev is meant as --dev
+		near := similar(flagName(word), names(cmd.Flags(), nil))
+		for i := range near {
+			near[i] = "--" + near[i]
+		}
+		return fmt.Errorf("%w%s", err, didYouMean(near))
 	}
 	return err
 }

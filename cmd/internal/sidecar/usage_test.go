@@ -20,8 +20,8 @@ func TestHints(t *testing.T) {
 		{[]string{"sidecar.yaml"}, "--config FILE"},
 		{[]string{"config", "check", "sidecar.yaml"}, "--config FILE"},
 		{[]string{"--insecure-plaintext", "true"}, "--flag=value"},
-		{[]string{"--datadir", "/x"}, "did you mean data-dir?"},
-		{[]string{"-dev"}, "unknown shorthand flag"},
+		{[]string{"--datadir", "/x"}, "did you mean --data-dir?"},
+		{[]string{"-expect", "1"}, "did you mean --expect?"},
 		{[]string{"--expect", "five"}, `--expect: "five" is not a whole number`},
 		{[]string{"--election-timeout", "10"}, "write 10s for seconds"},
 	} {
