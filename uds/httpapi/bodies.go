@@ -57,10 +57,10 @@ func (b *acquireBody) validate() error {
 		return err
 	case b.TTL == nil:
 		return invalid(`ttl: must be given, such as "30s"`)
-	case b.RequestID != nil:
-		return name("request_id", *b.RequestID)
+	case b.RequestID != nil && *b.RequestID == "":
+		return invalid("request_id: is empty; give a new id for each acquire, or leave the field out")
 	}
-	return nil
+	return optionalName("request_id", orZero(b.RequestID))
 }
 
 func (b *acquireBody) request() *api.AcquireRequest {

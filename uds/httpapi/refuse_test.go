@@ -44,7 +44,7 @@ func TestBadBodies(t *testing.T) {
 		{"no key", "release", `{"version":7}`, 400, "key: must be given"},
 		{"no ttl", "acquire", `{"key":"k","owner":"o"}`, 400, "ttl: must be given"},
 		{"an empty key", "acquire", `{"key":"","owner":"o","ttl":"30s"}`, 400, "key: must be given"},
-		{"an empty request id", "acquire", `{` + good + `,"request_id":""}`, 400, "request_id: must be given"},
+		{"an empty request id", "acquire", `{` + good + `,"request_id":""}`, 400, "request_id: is empty"},
 		{"null", "acquire", `{"key":null,"owner":"o","ttl":"30s"}`, 400, "key: must be given"},
 		{"a number for a name", "acquire", `{"key":1,"owner":"o","ttl":"30s"}`, 400, `key: must be a string, so write it in quotes`},
 		{"a long key", "acquire", bodyOf(field("key", strings.Repeat("k", 513)), `"owner":"o","ttl":"30s"`), 400, "key: must be at most 512 bytes, but has 513"},
