@@ -167,7 +167,7 @@ DRAINED = "this host's agent is being drained, and accepts no new locks; try aga
 
 @pytest.mark.parametrize(
     ("cause", "said"),
-    [(pb.CAUSE_DRAINED, f"'a', {DRAINED}"), (pb.CAUSE_UNSPECIFIED, f"queue full: 'a', {DRAINED}")],
+    [(pb.CAUSE_DRAINED, f"lock 'a': {DRAINED}"), (pb.CAUSE_UNSPECIFIED, f"queue full: 'a', {DRAINED}")],
 )
 def test_a_drain_is_told_by_its_cause_and_not_by_its_words(cause: pb.Cause, said: str) -> None:
     with story() as c:

@@ -349,6 +349,8 @@ def with_lock_name(name: str, err: BaseException) -> BaseException:
     new = copy_of(err)
     if isinstance(new, HeldError) and new.detail:
         new.text = f"lock {name!r}"  # the agent's detail says that it is held
+    elif isinstance(new, DrainedError):
+        new._set_detail(f"lock {name!r}: {new.detail}")
     elif isinstance(new, RaftLockError):
         new._set_detail(f"{name!r}, {new.detail}" if new.detail else repr(name))
     return new
