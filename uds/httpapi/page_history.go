@@ -1,7 +1,8 @@
 package httpapi
 
 import (
-	"errors"
+	"context"
+	"fmt"
 	"net/http"
 	"time"
 
@@ -23,6 +24,8 @@ type pagePast struct {
 type pastChange struct {
 	change
 	Time time.Time `json:"time"`
+	// Kept means that the holder had left, and the lock was only kept for its minimum time.
+	Kept bool `json:"kept,omitempty"`
 }
 
 // pageHistory answers with the last changes up to an event of /events. If there is no history, as
@@ -49,7 +52,8 @@ type pastStream struct {
 	past pagePast
 }
 
-var errEnough = errors.New("the page needs no more changes")
+// errEnough ends the watch as a caller does who hangs up, so that the agent logs no failure.
+var errEnough = fmt.Errorf("the page needs no more changes: %w", context.Canceled)
 
 // Send implements grpc.ServerStreamingServer.
 func (s *pastStream) Send(r *api.WatchResponse) error {
@@ -58,7 +62,8 @@ func (s *pastStream) Send(r *api.WatchResponse) error {
 	}
 	s.past.Since = time.Unix(0, *r.SinceUnixNanos)
 	for _, c := range r.Changes {
-		s.past.Changes = append(s.past.Changes, pastChange{changeOf(c), time.Unix(0, c.UnixNanos)})
+		kept := c.GetHolder().GetProcess() == api.Process_PROCESS_GONE
+		s.past.Changes = append(s.past.Changes, pastChange{changeOf(c), time.Unix(0, c.UnixNanos), kept})
 		if len(s.past.Changes) == pastMax {
 			return errEnough
 		}
