@@ -26,6 +26,9 @@ type busy struct {
 
 const locksHeld = 10_000
 
+// plainLock has a long name, and a holder whose user only List tells.
+var plainLock = strings.Repeat("billing/invoices/", 8) + "eu"
+
 func (busy) Status(context.Context, *api.StatusRequest) (*api.StatusResponse, error) {
 	return &api.StatusResponse{Agent: "n2", ClusterId: "c", LeaderName: "n1", HasQuorum: true, QuorumSize: 2, Reach: api.Reason_REASON_OK, Nodes: []*api.Node{
 		{Name: "n1", Role: api.Node_ROLE_VOTER, Alive: true, Zone: "east"},
@@ -37,7 +40,7 @@ func (busy) Status(context.Context, *api.StatusRequest) (*api.StatusResponse, er
 
 func (busy) List(_ context.Context, q *api.ListRequest) (*api.ListResponse, error) {
 	if !q.Contested {
-		return &api.ListResponse{}, nil
+		return &api.ListResponse{Locks: []*api.LockInfo{{Name: plainLock, Held: true, Holder: &api.Holder{Owner: "dia", Token: 1, User: "uid:77@n1"}}}}, nil
 	}
 	return &api.ListResponse{Locks: []*api.LockInfo{{
 		Name: evil, Held: true, Waiters: 2, Holders: 1, Metadata: map[string]string{"job": evil},
@@ -111,6 +114,32 @@ func TestPageInBrowser(t *testing.T) {
 	p.Sees("#reach", "What happened before is not known.")
 	p.Until(`[...document.querySelectorAll("#events span")].map((e) => e.textContent.split(":")[0]).join() === "payroll,up to 1,oldest"`)
 
+	// A search finds waiters and users, and a narrow page shows the whole name.
+	plain := taken(plainLock, 1, 3)
+	plain.Holder = &api.Holder{Owner: "dia", Token: 1}
+	b.news <- plain
+	search := func(text string) {
+		p.Read(fmt.Sprintf(`{ const e = document.getElementById("search"); e.value = %q; e.oninput(); }`, text), new(any))
+	}
+	search("cho")
+	p.Sees("#rows", "waiting: cho on n2")
+	search("uid:77")
+	p.Sees("#rows", "dia (uid:77@n1)")
+	p.Picture(390, 844, false)
+	p.Until(`[...document.querySelectorAll("#rows .lock, #rows .holder")].every((e) => e.scrollWidth <= e.clientWidth)`)
+	search("")
+
+	// The end of a hold names its holder, because others may still hold the lock.
+	end := func(what api.Change_What) {
+		b.news <- &api.Change{What: what, Lock: plainLock, Holder: plain.Holder, Reason: api.Reason_REASON_RELEASED}
+	}
+	end(api.Change_WHAT_FREED)
+	p.Sees("#events", "eu: dia released it")
+	b.news <- plain
+	end(api.Change_WHAT_KEPT)
+	end(api.Change_WHAT_FREED)
+	p.Sees("#events", "eu: the minimum time of dia is over")
+
 	// With the keyboard: the first Tab offers to skip to the locks, and the next ones go on from there.
 	p.Press("Tab")
 	p.Sees(":focus", "Skip to the locks")
@@ -118,6 +147,7 @@ func TestPageInBrowser(t *testing.T) {
 	p.Until(`document.activeElement.id === "locks"`)
 	p.Press("End")
 	p.Sees("#locks", "payroll")
+	p.Until(`[document.getElementById("locks")].every((e) => e.scrollTop + e.clientHeight >= e.scrollHeight - 1)`)
 	p.Read(`document.getElementById("search").focus()`, nil)
 	p.Type("orders/0777")
 	p.Until(`document.querySelectorAll("#rows .row").length === 10`)
@@ -232,7 +262,11 @@ func TestPageTellsThatTheAgentIsSilent(t *testing.T) {
 	p.Sees("#detail", "Locks work.")
 	p.Read(`{ const wait = AbortSignal.timeout.bind(AbortSignal); AbortSignal.timeout = () => wait(500); }`, new(any))
 	f.frozen.Store(true)
-	p.Sees("#trouble", "This agent does not answer.")
+	p.Sees("h1", "This agent does not answer.")
+	p.Sees("#trouble", "The grey parts are from")
+	p.Until(`document.title.startsWith("This agent does not answer.") && getComputedStyle(document.querySelector(".left")).opacity < 1`)
+	f.frozen.Store(false)
+	p.Until(`document.title.startsWith("1 of 3 voters missing") && getComputedStyle(document.querySelector(".left")).opacity === "1"`)
 }
 
 // Several can hold a lock, and one process can share it with itself.

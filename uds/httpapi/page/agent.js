@@ -1,20 +1,13 @@
 // Shows the cluster as this agent sees it. The page changes nothing.
 
 import { $, make, write, trouble } from './dom.js';
+import { ask, Silence } from './ask.js';
 import { drawSpeed } from './speed.js';
-import { watchLocks, who } from './locks.js';
+import { watchLocks, lookUp, dayOrTime } from './locks.js';
+import { who, waiting } from './holds.js';
 
 const askEvery = 2000; // milliseconds
-const patience = 15000; // the agent itself gives up after 10 s
 const agentsMax = 12;
-
-async function ask(path) {
-  const answer = await fetch(path, { signal: AbortSignal.timeout(patience) }).catch(() => null);
-  if (!answer) throw new Error('This agent does not answer. Look at another one, or at its log.');
-  const body = await answer.json();
-  if (!answer.ok) throw new Error(body.error.message);
-  return body;
-}
 
 // ---- agents ----
 
@@ -46,20 +39,31 @@ function drawAgents(state) {
     e.className = `${node.role} ${node.alive ? '' : 'missing'}`;
     rail.firstChild.className = `sign ${node.alive ? '' : 'dead'} ${leads ? 'leads' : ''} ${node.role === 'forwarder' ? 'forwards' : ''}`;
     write(name, node.name);
-    name.title = node.name;
     write(role, (node.alive ? (leads ? 'leader' : roles[node.role] ?? node.role) : 'missing') + (node.zone ? `, ${node.zone}` : ''));
     write(machine, node.machine ? `on ${node.machine}` : '');
-    machine.title = node.machine ?? '';
   });
 }
 
+let agent = location.host; // until it has told its name
+
+function drawHeadline(health, headline, detail) {
+  $('intro').className = `intro ${health}`;
+  document.title = `${headline} ${agent}, RaftLock`;
+  write($('headline'), headline);
+  write($('detail'), detail);
+}
+
 async function drawCluster() {
-  const state = await ask('page/cluster');
-  document.body.className = state.health;
-  document.title = `${state.headline} ${state.agent}, RaftLock`;
-  write($('agent'), `seen by ${state.agent}`);
-  write($('headline'), state.headline);
-  write($('detail'), state.leader ? `${state.leader} leads. ${state.detail}` : state.detail);
+  const state = await ask('page/cluster').catch((error) => {
+    if (error instanceof Silence) drawHeadline('down', error.message, 'Look at another one, or at its log.');
+    else drawHeadline('down', 'This agent does not tell its state.', error.message);
+    document.body.classList.add('old-cluster');
+    throw error;
+  });
+  document.body.classList.remove('old-cluster');
+  agent = state.agent;
+  write($('agent'), `seen by ${agent}`);
+  drawHeadline(state.health, state.headline, state.leader ? `${state.leader} leads. ${state.detail}` : state.detail);
   drawAgents(state);
   drawSpeed(state.latency);
 }
@@ -90,7 +94,7 @@ function drawWait(lock) {
   const queue = make('div', 'queue');
   for (const h of (lock.holders ?? [lock]).slice(0, queueMax)) queue.append(make('span', 'holder', who(h) + state(h, lock.key)));
   const waiters = (lock.queue ?? []).slice(0, queueMax);
-  for (const w of waiters) queue.append(make('span', '', who(w) + (w.pid ? `, pid ${w.pid}` : '') + (w.command ? ` (${w.command})` : '')));
+  for (const w of waiters) queue.append(make('span', '', waiting(w)));
   if (lock.waiters > waiters.length) queue.append(make('span', 'more', `and ${lock.waiters - waiters.length} more`));
   const about = Object.entries(lock.metadata).map(([name, value]) => `${name} ${value}`);
   e.append(make('div', 'lock', lock.key), queue, make('div', 'about', about.join(', ')));
@@ -111,11 +115,19 @@ async function drawWaits() {
 
 // ---- everything ----
 
+let read = null; // when the locks were last read
+
+async function drawLocks() {
+  await drawWaits();
+  read = new Date();
+  await lookUp();
+}
+
+// A hidden tab shows only its title, so it does not read the locks.
 async function drawAll() {
-  if (!document.hidden) {
-    const failed = (await Promise.allSettled([drawCluster(), drawWaits()])).find((one) => one.reason);
-    trouble(failed ? failed.reason.message : '');
-  }
+  const failed = (await Promise.allSettled([drawCluster(), document.hidden || drawLocks()])).find((one) => one.reason);
+  document.body.classList.toggle('old-locks', Boolean(failed));
+  trouble(failed ? `${read ? `The grey parts are from ${dayOrTime(read)}.` : 'The locks cannot be read.'} ${failed.reason.message}` : '');
   setTimeout(drawAll, askEvery);
 }
 

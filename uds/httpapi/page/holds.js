@@ -8,9 +8,22 @@ const idOf = (hold) => `${hold.session || hold.owner} ${hold.permit ?? ''}`;
 // except for shared holds, which all have the same token.
 const same = (hold, other) => hold.version === other.version && (!hold.shared || idOf(hold) === idOf(other));
 
+// Names a holder and its agent, or its user if it has no session. A session's owner name already
+// ends with "@agent".
+export function who({ owner, agent, user }) {
+  if (user && user !== owner) return `${owner} (${user})`;
+  return agent && !owner.endsWith(`@${agent}`) ? `${owner} on ${agent}` : owner;
+}
+
+// Names a waiter and its process.
+export const waiting = (w) => who(w) + (w.pid ? `, pid ${w.pid}` : '') + (w.command ? ` (${w.command})` : '');
+
+const has = (text, ...parts) => parts.join('\n').toLowerCase().includes(text);
+
 export class Holds {
   constructor() {
     this.locks = new Map(); // name of the lock -> (id of the hold -> hold)
+    this.queues = new Map(); // name of the lock -> its waiters; read only for a search
     this.current = false; // the initial list of held locks is complete
   }
 
@@ -45,6 +58,7 @@ export class Holds {
     const taken = change.what === 'taken';
     holds.set(id, {
       ...change,
+      user: known?.user,
       since: known ? known.since : taken && this.current ? now : null,
       times: known ? known.times + taken : 1, // one process can hold a shared lock several times
       kept: change.what === 'kept',
@@ -57,6 +71,11 @@ export class Holds {
     if (!holds.size) this.locks.delete(change.key);
   }
 
+  // Reports whether a change is about a hold that is only kept for its minimum time.
+  isKept(change) {
+    return [...(this.locks.get(change.key)?.values() ?? [])].some((hold) => hold.kept && same(hold, change));
+  }
+
   // Records the user of a holder, and when it acquired a lock, unless that is known already.
   describe(key, holder, since) {
     for (const hold of this.locks.get(key)?.values() ?? []) {
@@ -64,12 +83,24 @@ export class Holds {
     }
   }
 
-  // Returns the holds whose lock, owner or agent contains the text, sorted by lock.
+  // Reports whether the user of a hold is still unknown. Changes do not name the user of a hold
+  // without a session.
+  lacksUsers() {
+    return [...this.locks.values()].some((holds) => [...holds.values()].some((hold) => !hold.agent && !hold.user && !hold.kept));
+  }
+
+  // Returns the waiters of a lock that the text finds.
+  waiters(name, text) {
+    return text ? (this.queues.get(name) ?? []).filter((w) => has(text, waiting(w), w.agent)) : [];
+  }
+
+  // Returns the holds whose lock, holder, agent or waiters contain the text, sorted by lock.
   find(text) {
     const out = [];
     for (const name of [...this.locks.keys()].sort()) {
+      const all = !text || has(text, name) || this.waiters(name, text).length > 0;
       for (const hold of this.locks.get(name).values()) {
-        if (!text || `${name}\n${hold.owner}\n${hold.agent ?? ''}`.toLowerCase().includes(text)) out.push(hold);
+        if (all || has(text, who(hold), hold.agent)) out.push(hold);
       }
     }
     return out;

@@ -1,9 +1,11 @@
 // Shows the locks and their changes, as they happen.
 
 import { $, make, write, short, clock, listen } from './dom.js';
-import { Holds } from './holds.js';
+import { list, askQueues } from './ask.js';
+import { Holds, who, waiting } from './holds.js';
 
-const rowHeight = 34; // as in agent.css
+const rowHeight = 34; // the least, as in agent.css
+const margin = 4 * rowHeight; // how far rows are drawn above and below the view
 const drawEvery = 250; // milliseconds
 const eventsMax = 30;
 let opened; // when the page began to read changes
@@ -18,29 +20,61 @@ function drawSoon() {
   setTimeout(() => requestAnimationFrame(draw), drawEvery);
 }
 
+const sought = () => $('search').value.trim().toLowerCase();
+
+let lookedUp = false; // the search has the users and the waiters
+
+// Reads what a search needs and the changes do not tell: the users of holders, and the waiters.
+export async function lookUp() {
+  if (!sought()) {
+    holds.queues.clear();
+    lookedUp = false;
+    return;
+  }
+  holds.queues = await askQueues();
+  if (holds.lacksUsers()) {
+    for await (const lock of list()) {
+      for (const holder of lock.holders ?? [lock]) holds.describe(lock.key, holder, null);
+    }
+  }
+  lookedUp = true;
+  drawSoon();
+}
+
 function draw() {
   due = false;
-  const text = $('search').value.trim().toLowerCase();
-  found = holds.find(text);
-  $('rows').style.height = `${found.length * rowHeight}px`;
+  found = holds.find(sought());
   $('locks').setAttribute('aria-rowcount', found.length + 1);
   write($('locks-title'), `Locks that are held: ${holds.locks.size.toLocaleString('en')}`);
-  $('none').hidden = found.length > 0 || !holds.current;
-  write($('none'), text ? 'No held lock matches.' : 'Nobody holds a lock.');
+  const searching = sought() && !lookedUp;
+  $('none').hidden = !holds.current || (found.length > 0 && !searching);
+  write($('none'), searching ? 'Looking for users and waiters…' : sought() ? 'No held lock matches.' : 'Nobody holds a lock.');
   drawRows();
   drawEvents();
 }
 
-// Draws only the rows that are in view.
+// Long names wrap, so a row's height is known only after it has been drawn.
+const heightOf = (hold) => hold.height ?? rowHeight;
+const heightOfAll = (some) => some.reduce((sum, hold) => sum + heightOf(hold), 0);
+
+// Draws only the rows that are in view. Padding takes the place of the others.
 function drawRows() {
   const view = $('locks');
-  const first = Math.min(Math.max(0, Math.floor(view.scrollTop / rowHeight) - 4), found.length);
-  const last = Math.min(found.length, first + Math.ceil(view.clientHeight / rowHeight) + 8);
   const rows = $('rows');
-  while (rows.children.length > last - first) rows.lastChild.remove();
-  while (rows.children.length < last - first) rows.append(makeRow());
-  for (let i = first; i < last; i++) fillRow(rows.children[i - first], found[i], i);
-  askSince(first, last);
+  const { scrollTop } = view;
+  const atEnd = scrollTop > 0 && scrollTop + view.clientHeight >= view.scrollHeight - 1;
+  const count = Math.ceil((innerHeight + 2 * margin) / rowHeight);
+  let first = 0;
+  let above = 0;
+  while (first < found.length - count && above + heightOf(found[first]) < scrollTop - margin) above += heightOf(found[first++]);
+  const shown = found.slice(first, first + count);
+  while (rows.children.length > shown.length) rows.lastChild.remove();
+  while (rows.children.length < shown.length) rows.append(makeRow());
+  for (const [i, hold] of shown.entries()) fillRow(rows.children[i], hold, first + i);
+  rows.style.padding = `${above}px 0 ${heightOfAll(found.slice(first + count))}px`;
+  for (const [i, hold] of shown.entries()) hold.height = rows.children[i].getBoundingClientRect().height;
+  if (atEnd) view.scrollTop = view.scrollHeight;
+  askSince(first, first + count);
 }
 
 // Fetches when and by which user the visible locks were acquired, once scrolling has stopped.
@@ -78,12 +112,11 @@ function makeRow() {
 
 function fillRow(row, hold, i) {
   const [lock, holder, token, since] = row.children;
-  row.style.top = `${i * rowHeight}px`;
   row.setAttribute('aria-rowindex', i + 2);
   write(lock, hold.key);
-  lock.title = lock.textContent;
-  write(holder, hold.kept ? 'nobody; it is kept for its minimum time' : who(hold));
-  holder.title = holder.textContent;
+  const [waiter, ...others] = holds.waiters(hold.key, sought());
+  const waits = waiter ? `\nwaiting: ${waiting(waiter)}${others.length ? `, and ${others.length} more` : ''}` : '';
+  write(holder, (hold.kept ? 'nobody; it is kept for its minimum time' : who(hold)) + waits);
   write(token.firstChild, short(hold.version));
   token.title = `token ${hold.version}`;
   write(since, hold.since ? dayOrTime(hold.since) : `before ${clock(opened).slice(0, 5)}`);
@@ -91,22 +124,24 @@ function fillRow(row, hold, i) {
 
 const day = (date) => date.toLocaleDateString([], { day: 'numeric', month: 'short' });
 
-function dayOrTime(date) {
+export function dayOrTime(date) {
   const recent = Date.now() - date < 20 * 3600 * 1000;
   return recent ? clock(date) : day(date);
 }
 
-// Names a holder and its agent, or its user if it has no session. A session's owner name already
-// ends with "@agent".
-export function who({ owner, agent, user }) {
-  if (user && user !== owner) return `${owner} (${user})`;
-  return agent && !owner.endsWith(`@${agent}`) ? `${owner} on ${agent}` : owner;
-}
+// Why a hold has ended. None says that the lock is free, because others may still hold it.
+const ended = {
+  RELEASED: 'released it',
+  SESSION_ENDED: 'left it, as its session ended',
+  EXPIRED: 'lost it, as its lease expired',
+  REVOKED: 'lost it, as it was revoked',
+  LOST: 'lost it',
+};
 
 const told = {
   taken: (c) => `${c.key}: ${who(c)} has it`,
-  freed: (c) => `${c.key}: free${c.reason && c.reason !== 'RELEASED' ? `, ${c.reason.toLowerCase().replaceAll('_', ' ')}` : ''}`,
-  kept: (c) => `${c.key}: kept for its minimum time`,
+  freed: (c) => `${c.key}: ${c.kept ? `the minimum time of ${who(c)} is over` : `${who(c)} ${ended[c.reason] ?? 'no longer has it'}`}`,
+  kept: (c) => `${c.key}: ${who(c)} has left, and it is kept for its minimum time`,
   converted: (c) => `${c.key}: ${c.shared ? 'shared now' : 'held by one now'}`,
   described: (c) => `${c.key}: has new metadata`,
   asked: (c) => `${c.key}: ${who(c)} is asked to give it up`,
@@ -151,12 +186,19 @@ function drawEvents() {
 export function watchLocks() {
   $('search').oninput = draw;
   $('locks').onscroll = drawRows;
+  $('locks').onkeydown = (event) => {
+    if (event.key !== 'End') return;
+    event.preventDefault(); // a smooth scroll would stop short, because rows grow as they are drawn
+    $('locks').scrollTop = $('locks').scrollHeight;
+  };
+  window.onresize = drawRows;
   listen('events', {
     begins: () => holds.apply({ what: 'missed' }),
     resumes: () => holds.current,
     receives(change, id) {
       const now = new Date();
       if (!holds.current) opened = now;
+      change.kept = holds.isKept(change); // as in the history
       if (holds.apply(change, now)) {
         news.push({ change, now });
         if (live.length < eventsMax) live.push({ change, now });
