@@ -16,7 +16,7 @@ func TestImports(t *testing.T) {
 	allowed := []string{
 		"bufio", "bytes", "crypto/sha256", "crypto/subtle", "encoding/binary", "errors", "fmt", "io", "slices", "sort", "strings", "unicode/utf8",
 		"github.com/tidwall/btree", "google.golang.org/protobuf/proto",
-		"github.com/raftlock/raftlock/fsm/command",
+		"github.com/raftlock/raftlock/fsm/command", "github.com/raftlock/raftlock/internal/names",
 	}
 	files, err := os.ReadDir(".")
 	if err != nil {
