@@ -56,10 +56,10 @@ func logWarnings(log *slog.Logger, warnings []error) {
 
 // appendedToComment matches a key that was appended to a comment without a final newline. A key that is
 // commented out on purpose follows the #, a space, a quote or a label such as "old:".
-var appendedToComment = regexp.MustCompile(`#.*[\pL\pN.!)\r]` + prefix + `[\w-]{48}`)
+var appendedToComment = regexp.MustCompile(`#.*[\pL\pN.!)]` + prefix + `[\w-]{48}`)
 
 func keysInComments(content string) (warnings []string) {
-	for i, line := range strings.Split(content, "\n") {
+	for i, line := range strings.Split(typed.Text(content), "\n") {
 		if appendedToComment.MatchString(line) {
 			warnings = append(warnings, fmt.Sprintf("a key in line %d is ignored, because it is part of a comment: put it on a line of its own, or delete it", i+1))
 		}

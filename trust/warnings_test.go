@@ -29,7 +29,7 @@ func TestAReloadWarnsOfADamagedAuthority(t *testing.T) {
 
 func TestAKeyThatWasAppendedToACommentIsMentioned(t *testing.T) {
 	cfg := Config{KeyFile: keyFile(t, 1)}
-	for comment, want := range map[string]bool{"# since May": true, "# new\r": true, "# new\r\n": false, "#": false, "# old: ": false} {
+	for comment, want := range map[string]bool{"# since May": true, "# new\r": false, "# new\r\n": false, "#": false, "# old: ": false} {
 		write(t, cfg.KeyFile, linesOf(1)+comment+linesOf(2))
 		open(t, cfg)
 		got := fmt.Sprint(cfg.Warnings())
