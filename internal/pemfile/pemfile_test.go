@@ -35,18 +35,19 @@ func TestADamagedBlockIsNamed(t *testing.T) {
 	lines := slices.Collect(strings.Lines(good))
 	without := func(i int) string { return strings.Join(slices.Concat(lines[:i], lines[i+1:]), "") }
 	for name, bad := range map[string]string{
-		"no BEGIN":          without(0),
-		"no END":            without(len(lines) - 1),
-		"a lost line":       without(2),
-		"a stray character": good[:50] + "!" + good[50:],
-		"indented":          "  " + strings.Join(lines, "  "),
-		"on one line":       strings.ReplaceAll(good, "\n", " ") + "\n",
-		"long dashes":       strings.ReplaceAll(good, "-----", "\u2014\u2013"),
-		"a byte order mark": "\ufeff" + good,
-		"a header":          strings.Replace(good, "\n", "\nName: old\n", 1),
-		"another type":      encode("TRUSTED CERTIFICATE", der),
-		"UTF-16":            inUTF16(good) + "\n",
-		"DER":               string(der) + "\n",
+		"no BEGIN":             without(0),
+		"no END":               without(len(lines) - 1),
+		"a lost line":          without(2),
+		"a stray character":    good[:50] + "!" + good[50:],
+		"indented":             "  " + strings.Join(lines, "  "),
+		"on one line":          strings.ReplaceAll(good, "\n", " ") + "\n",
+		"spaces in the dashes": strings.NewReplacer("-BEGIN", "- BEGIN", "-END", "- END").Replace(good),
+		"long dashes":          strings.ReplaceAll(good, "-----", "\u2014\u2013"),
+		"a byte order mark":    "\ufeff" + good,
+		"a header":             strings.Replace(good, "\n", "\nName: old\n", 1),
+		"another type":         encode("TRUSTED CERTIFICATE", der),
+		"UTF-16":               inUTF16(good) + "\n",
+		"DER":                  string(der) + "\n",
 	} {
 		for _, after := range []string{"", good} {
 			line := len(lines) + 1
