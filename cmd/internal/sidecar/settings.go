@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/raftlock/raftlock/internal/typed"
+	"github.com/raftlock/raftlock/internal/yamldoc"
 )
 
 const (
@@ -55,16 +56,21 @@ func (o origins) addOrigin(err error) error {
 	return fmt.Errorf("%s: %w", origin, err)
 }
 
-// addOrigins calls addOrigin for each error of a list that errors.Join has made. err may be nil.
-func (o origins) addOrigins(err error) (all error) {
-	list, joined := err.(interface{ Unwrap() []error })
-	if !joined {
-		return o.addOrigin(err)
+// addOrigins calls addOrigin for each error of a list that errors.Join has made, and caps the list. err may be nil.
+func (o origins) addOrigins(err error) error {
+	var all []error
+	var add func(error)
+	add = func(err error) {
+		if list, joined := err.(interface{ Unwrap() []error }); joined {
+			for _, err := range list.Unwrap() {
+				add(err)
+			}
+		} else if err != nil {
+			all = append(all, o.addOrigin(err))
+		}
 	}
-	for _, err := range list.Unwrap() {
-		all = errors.Join(all, o.addOrigins(err))
-	}
-	return all
+	add(err)
+	return yamldoc.Join("settings", all)
 }
 
 // load sets each flag that was not given on the command line. It takes the value from the

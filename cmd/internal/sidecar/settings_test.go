@@ -34,3 +34,11 @@ func TestOrdinarySyntaxGetsNoWarning(t *testing.T) {
 		t.Errorf("status %d, %q", code, errs)
 	}
 }
+
+func TestInvalidValuesAreCapped(t *testing.T) {
+	file := written(t, "expect: 1\nmetrics-locks: ["+strings.Repeat("a,", 30)+"]")
+	_, _, stderr := try(nil, "", "config", "check", "--config", file)
+	if strings.Count(stderr, "give a label and a pattern") != 10 || !strings.Contains(stderr, "settings: and 20 more") {
+		t.Errorf("got %s", stderr)
+	}
+}
