@@ -29,8 +29,10 @@ func (c *cluster) obey(o show.Order) error {
 		if c.relay == nil {
 			return fmt.Errorf("this cluster was started by an older raftlock demo, which could not cut agents off; use another --dir")
 		}
+		if err := c.relay.Cut(i); err != nil {
+			return err
+		}
 		p.cut = true
-		c.relay.Cut(i, true)
 		c.stage.tell(p.Name + " was cut off from the others")
 	case show.Restore:
 		c.stage.tell(p.Name + " was brought back")
@@ -46,7 +48,7 @@ func (c *cluster) restore(i int) error {
 	p := c.processes[i]
 	if p.cut {
 		p.cut = false
-		c.relay.Cut(i, false)
+		c.relay.Heal(i)
 	}
 	if p.paused {
 		p.paused = false

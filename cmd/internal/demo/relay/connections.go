@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"slices"
 	"strconv"
 	"time"
 )
@@ -53,13 +52,21 @@ func (r *Relay) listenAgain(second, agent string) net.Listener {
 // connection is an inbound TCP connection to an agent's relay address.
 type connection struct {
 	net.Conn
-	from, to int // agent indexes; from is looked up only during a partition, under Relay.mu
+	from, to int // agent indexes; Relay.mu guards from, which is nobody until that agent is cut off
 }
 
 func (r *Relay) connect(c *connection, l net.Listener, port int) {
 	defer c.Close()
 	defer r.forget(c)
-	if !r.keep(c) || !r.passes(c) {
+	if !r.keep(c) {
+		return
+	}
+	if r.passes(c) {
+		r.findOpeners(c)
+	}
+	if !r.passes(c) {
+		// Let the dialer time out. If it were refused, it would dial again at once, which keeps the CPUs busy.
+		_, _ = io.Copy(io.Discard, c)
 		return
 	}
 	agent, err := net.Dial("tcp", net.JoinHostPort(r.hosts[c.to].Agent, strconv.Itoa(port)))
@@ -93,9 +100,6 @@ func (r *Relay) keep(one io.Closer) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.open[one] = true
-	if c, ok := one.(*connection); ok && slices.Contains(r.cut, true) {
-		r.findOpeners(c)
-	}
 	return !r.closed
 }
 

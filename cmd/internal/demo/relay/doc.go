@@ -3,7 +3,7 @@
 // each other only these second addresses (--advertise).
 //
 // While an agent is cut off, nothing passes from it or to it. Open connections stall, as if packets
-// were dropped, and resume when the partition heals. New connections are closed at once. If an
+// were dropped, and resume when the partition heals. New connections never get an answer. If an
 // agent's process has ended, new connections to that agent are refused.
 //
 // Each address and each connection has goroutines. [Relay.Close] waits for all of them.

@@ -1,54 +1,64 @@
 package relay
 
 import (
-	"bufio"
-	"encoding/binary"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 )
 
-// findOpeners sets each connection's from to the agent that dialed it. Source addresses are
-// always 127.0.0.1, so it matches socket inodes in /proc/net/tcp with the agents' file
-// descriptors. On a busy host that takes many milliseconds, so it is done only if an agent is
-// cut off. The caller holds mu.
+// findOpeners sets from in those connections that an agent that is cut off has dialed. Source addresses
+// are always 127.0.0.1, so only the dialer's socket tells whose a connection is. It reads /proc, which
+// can be slow, so it must not hold mu meanwhile: all traffic would stop.
 func (r *Relay) findOpeners(all ...*connection) {
-	agents := map[string]int{} // socket inode -> agent index
-	for i, pid := range r.pids {
-		if pid != 0 {
-			open, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid)) // it fails only for a wrong pattern
-			for _, fd := range open {
-				if what, err := os.Readlink(fd); err == nil {
-					agents[what] = i
-				}
+	for i, pid := range r.cutOffPIDs() {
+		files := filesOf(pid)
+		for _, c := range all {
+			// An error means that the dialer has closed its socket.
+			if inode, err := inodeOf(c.RemoteAddr(), c.LocalAddr()); err == nil && files[fmt.Sprintf("socket:[%d]", inode)] {
+				r.mu.Lock()
+				c.from = i
+				r.mu.Unlock()
 			}
-		}
-	}
-	openers := map[string]int{} // the dialer's local and remote address -> agent index
-	if table, err := os.Open("/proc/net/tcp"); err == nil {
-		defer table.Close()
-		for lines := bufio.NewScanner(table); lines.Scan(); {
-			if fields := strings.Fields(lines.Text()); len(fields) > 9 {
-				if i, known := agents["socket:["+fields[9]+"]"]; known {
-					openers[fields[1]+fields[2]] = i
-				}
-			}
-		}
-	}
-	for _, c := range all {
-		if i, known := openers[entry(c.RemoteAddr())+entry(c.LocalAddr())]; known {
-			c.from = i
 		}
 	}
 }
 
-// entry writes an address as /proc/net/tcp does: "0100007F:1F0A" is 127.0.0.1:7946.
-func entry(a net.Addr) string {
-	at, ok := a.(*net.TCPAddr)
-	if !ok || at.IP.To4() == nil {
-		return ""
+// cutOffPIDs returns the PIDs of the agents that are cut off, by agent index.
+func (r *Relay) cutOffPIDs() map[int]int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	pids := map[int]int{}
+	for i, cut := range r.cut {
+		if cut {
+			pids[i] = r.pids[i]
+		}
 	}
-	return fmt.Sprintf("%08X:%04X", binary.NativeEndian.Uint32(at.IP.To4()), at.Port)
+	return pids
+}
+
+// filesOf returns the names of a process's open files.
+func filesOf(pid int) map[string]bool {
+	files := map[string]bool{}
+	open, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid)) // it fails only for a wrong pattern
+	for _, fd := range open {
+		if name, err := os.Readlink(fd); err == nil {
+			files[name] = true
+		}
+	}
+	return files
+}
+
+// checkKernel returns an error if the kernel cannot look up sockets. A cut would then hold in one
+// direction only.
+func checkKernel(host string) error {
+	l, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	if _, err := inodeOf(l.Addr(), &net.TCPAddr{}); err != nil {
+		return fmt.Errorf("a cut needs the kernel's module tcp_diag: %w", err)
+	}
+	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"slices"
 	"strconv"
 	"sync"
 )
@@ -77,20 +76,29 @@ func (r *Relay) SetPID(i, pid int) {
 	r.pids[i] = pid
 }
 
-// Cut partitions an agent from the others, or heals the partition.
-func (r *Relay) Cut(i int, cut bool) {
+// Cut partitions an agent from the others.
+func (r *Relay) Cut(i int) error {
+	if err := checkKernel(r.hosts[i].Relay); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	r.cut[i] = true
+	var all []*connection // any later connection sees the cut, and finds its own opener
+	for one := range r.open {
+		if c, ok := one.(*connection); ok {
+			all = append(all, c)
+		}
+	}
+	r.mu.Unlock()
+	r.findOpeners(all...)
+	return nil
+}
+
+// Heal ends an agent's partition.
+func (r *Relay) Heal(i int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if cut && !slices.Contains(r.cut, true) {
-		var all []*connection
-		for one := range r.open {
-			if c, ok := one.(*connection); ok {
-				all = append(all, c)
-			}
-		}
-		r.findOpeners(all...)
-	}
-	r.cut[i] = cut
+	r.cut[i] = false
 	r.changed.Broadcast()
 }
 

@@ -65,7 +65,9 @@ func TestCutOff(t *testing.T) {
 		t.Fatal("nothing passes:", err)
 	}
 	for i, who := range []string{"the one that connects", "the one that is connected to"} {
-		r.Cut(i, true)
+		if err := r.Cut(i); err != nil {
+			t.Fatal(err)
+		}
 		say("meanwhile")
 		if err := echo(50 * time.Millisecond); !os.IsTimeout(err) {
 			t.Errorf("%s is cut off, and gets an answer: %v", who, err)
@@ -74,12 +76,15 @@ func TestCutOff(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = other.SetDeadline(time.Now().Add(patience))
-		if _, err := other.Read(make([]byte, 1)); err == nil || os.IsTimeout(err) {
-			t.Errorf("%s is cut off, and a new connection stays open: %v", who, err)
+		_ = other.SetDeadline(time.Now().Add(50 * time.Millisecond))
+		if _, err := io.WriteString(other, "new\n"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := other.Read(make([]byte, 1)); !os.IsTimeout(err) {
+			t.Errorf("%s is cut off, and a new connection gets an answer: %v", who, err)
 		}
 		other.Close()
-		r.Cut(i, false)
+		r.Heal(i)
 		if err := echo(patience); err != nil {
 			t.Errorf("the connection does not go on after the cut: %v", err)
 		}
@@ -138,7 +143,9 @@ func TestPackets(t *testing.T) {
 	if err != nil || string(text[:n]) != "ping" || from.IP.String() != "127.201.8.101" {
 		t.Errorf("%q from %v: %v", text[:n], from, err)
 	}
-	r.Cut(0, true)
+	if err := r.Cut(0); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := first.WriteToUDP([]byte("lost"), &net.UDPAddr{IP: net.ParseIP("127.201.8.102"), Port: port}); err != nil {
 		t.Fatal(err)
 	}
