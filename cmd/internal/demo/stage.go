@@ -148,7 +148,7 @@ func (s *stage) pauseWorker(o show.Order) error {
 	return nil
 }
 
-// pollLock polls the lock's holder until the demo ends. After an error it
+// pollLock polls the lock's holder and queue until the demo ends. After an error it
 // switches to the next agent.
 func (s *stage) pollLock() {
 	var clients []*raftlock.Client
@@ -165,12 +165,16 @@ func (s *stage) pollLock() {
 	defer tick.Stop()
 	for next := 0; ; {
 		ctx, cancel := context.WithTimeout(s.ctx, lockTimeout)
-		lock, err := clients[next].Get(ctx, workers.LockName)
+		lock, err := clients[next].Get(ctx, workers.LockName, raftlock.WithPeople())
 		cancel()
 		if err != nil {
 			next = (next + 1) % len(clients)
 		} else {
-			s.board.Change(func(st *show.State) { st.Lock = show.Lock{Worker: lock.Metadata["worker"], Token: lock.Token} })
+			var queue []string
+			for _, w := range lock.Queue {
+				queue = append(queue, w.Command)
+			}
+			s.board.Observe(show.Lock{Worker: lock.Metadata[workers.NameKey], Token: lock.Token}, queue)
 		}
 		select {
 		case <-tick.C:

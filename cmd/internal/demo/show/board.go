@@ -20,6 +20,8 @@ type State struct {
 	Book  []Entry `json:"book"`
 	News  []News  `json:"news"`
 	Story Telling `json:"story"`
+
+	queue []string // the names of the lock's waiters, as read from the cluster
 }
 
 // Condition is the state of an agent or a worker.
@@ -51,11 +53,9 @@ type Worker struct {
 	Doing     Doing     `json:"doing"`
 	Token     uint64    `json:"token"`
 	Condition Condition `json:"condition"`
-	// Place is the worker's position in the queue, starting at 1. It is 0 if the worker is not waiting, or
-	// if its agent is down.
+	// Place is the worker's position in the queue, starting at 1. It is 0 if the worker is not in the
+	// queue, or if its agent is down.
 	Place int `json:"place"`
-	// asked is the time of the worker's last report. It orders the waiting workers.
-	asked time.Time
 }
 
 // Doing is a worker's current activity.
@@ -68,7 +68,7 @@ const (
 	Holds Doing = "holds"
 )
 
-// Lock is the lock's current holder, as read from the cluster.
+// Lock is the lock's current holder, as read from the cluster. A free lock keeps its last token.
 type Lock struct {
 	// Worker is the holder's name. It is empty if nobody holds the lock.
 	Worker string `json:"worker"`
@@ -122,7 +122,7 @@ func (b *Board) Change(f func(*State)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f(&b.state)
-	b.state.queue()
+	b.state.assignPlaces()
 	text, err := json.Marshal(b.state)
 	if err != nil {
 		panic(err) // cannot happen: every field of State is serializable
@@ -161,7 +161,8 @@ func (b *Board) Update(agents []Agent, leader string) {
 // Write adds an entry to the logbook.
 func (b *Board) Write(e Entry) {
 	b.Change(func(s *State) {
-		if len(s.Book) > 0 && !e.Refused && e.Token-s.Book[0].Highest > tokensJump {
+		last := slices.IndexFunc(s.Book, func(e Entry) bool { return !e.Refused })
+		if last >= 0 && !e.Refused && e.Token-s.Book[last].Token > tokensJump {
 			s.tell("most voters were started again, so tokens go on at a much higher number")
 		}
 		s.Book = first(bookMax, e, s.Book)
@@ -201,24 +202,33 @@ func (b *Board) Await(ctx context.Context, f func(*State) bool) error {
 func (b *Board) Report(name string, doing Doing, token uint64) {
 	b.Change(func(s *State) {
 		if w := s.Worker(name); w != nil {
-			w.Doing, w.Token, w.asked = doing, token, time.Now()
+			w.Doing, w.Token = doing, token
 		}
 	})
 }
 
-// queue assigns queue positions to the waiting workers whose agents are up.
-func (s *State) queue() {
-	var waiting []*Worker
-	for i := range s.Workers {
-		w := &s.Workers[i]
-		w.Place = 0
-		if a := s.Agent(w.Agent); w.Doing == Waits && a != nil && a.Condition == Up {
-			waiting = append(waiting, w)
+// Observe records the lock's holder and the names of its waiters, as read from the cluster. A running
+// worker is shown as the holder only once it says so itself, because by then the logbook has seen its token.
+func (b *Board) Observe(l Lock, queue []string) {
+	b.Change(func(s *State) {
+		s.queue = queue
+		if w := s.Worker(l.Worker); w == nil || w.Token == l.Token || w.Condition == Paused {
+			s.Lock = Lock{l.Worker, max(l.Token, s.Lock.Token)}
 		}
+	})
+}
+
+// assignPlaces numbers the workers in the queue whose agents are up.
+func (s *State) assignPlaces() {
+	for i := range s.Workers {
+		s.Workers[i].Place = 0
 	}
-	slices.SortStableFunc(waiting, func(a, b *Worker) int { return a.asked.Compare(b.asked) })
-	for i, w := range waiting {
-		w.Place = i + 1
+	place := 0
+	for _, name := range s.queue {
+		if w := s.Worker(name); w != nil && w.Place == 0 && w.Doing == Waits && s.Agent(w.Agent).Condition == Up {
+			place++
+			w.Place = place
+		}
 	}
 }
 

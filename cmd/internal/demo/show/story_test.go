@@ -204,34 +204,3 @@ func TestStoryThatCannotGoOn(t *testing.T) {
 		}
 	})
 }
-
-func TestPlacesInTheQueue(t *testing.T) {
-	agents := []Agent{{Name: "n1", Condition: Up}, {Name: "n2", Condition: Up}}
-	b := NewBoard(agents, []Worker{{Name: "Ann", Agent: "n1"}, {Name: "Ben", Agent: "n1"}, {Name: "Cho", Agent: "n2"}})
-	places := func() (all []int) {
-		b.Change(func(s *State) {
-			for _, w := range s.Workers {
-				all = append(all, w.Place)
-			}
-		})
-		return all
-	}
-	for _, step := range []struct {
-		name  string
-		doing Doing
-		want  []int
-	}{
-		{"Cho", Waits, []int{0, 0, 1}}, {"Ann", Waits, []int{2, 0, 1}}, {"Ben", Waits, []int{2, 3, 1}},
-		{"Cho", Holds, []int{1, 2, 0}}, {"Cho", Rests, []int{1, 2, 0}}, {"Cho", Waits, []int{1, 2, 3}},
-	} {
-		b.Report(step.name, step.doing, 0)
-		if got := places(); !slices.Equal(got, step.want) {
-			t.Errorf("after %s %s: %v, want %v", step.name, step.doing, got, step.want)
-		}
-	}
-	// Ann and Ben cannot get the lock while their agent is dead.
-	b.Update([]Agent{{Name: "n1", Condition: Dead}, agents[1]}, "n2")
-	if got := places(); !slices.Equal(got, []int{0, 0, 1}) {
-		t.Errorf("while an agent is dead: %v", got)
-	}
-}

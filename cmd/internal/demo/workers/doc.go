@@ -2,9 +2,10 @@
 // they write.
 //
 // Each worker is a process of its own, on the "host" of one agent: it knows only that agent's
-// socket. It takes the lock, works for some seconds, writes to the logbook, and releases the lock.
-// Like most programs, it does not recheck the lock before it writes, so a paused worker writes
-// after its lease has expired. The logbook compares tokens, and refuses the write.
+// socket. It takes the lock, shows its token to the logbook, works for some seconds, writes to the
+// logbook, and releases the lock. Like most programs, it does not recheck the lock before it writes,
+// so a paused worker writes after its lease has expired. The logbook has seen the next holder's token
+// by then, and refuses the write.
 //
 // Some workers are written in Go, with the SDK. The others are written in Python, and need only
 // the standard library: they use the agent's JSON interface.

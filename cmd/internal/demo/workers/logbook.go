@@ -18,7 +18,8 @@ const LockName = "logbook"
 // workerHeader has the name of the worker that writes.
 const workerHeader = "Worker"
 
-// logbook is the resource that the lock protects. It refuses writes with a stale fencing token.
+// logbook is the resource that the lock protects. It refuses requests with a stale fencing token.
+// A POST writes an entry. A GET only shows the token, so that older ones are refused from then on.
 type logbook struct {
 	tokens *guard.Guard
 	board  *show.Board
@@ -31,7 +32,7 @@ type logbook struct {
 func (b *logbook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	token, err := strconv.ParseUint(r.Header.Get(httpguard.Header), 10, 64)
 	if err != nil {
-		http.Error(w, "write with the token of the lock "+LockName, http.StatusPreconditionRequired)
+		http.Error(w, "send the token of the lock "+LockName, http.StatusPreconditionRequired)
 		return
 	}
 	b.mu.Lock()
@@ -44,7 +45,11 @@ func (b *logbook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
-	default:
+	}
+	if r.Method != http.MethodPost {
+		return
+	}
+	if !stale {
 		b.number++
 	}
 	b.board.Write(show.Entry{Worker: r.Header.Get(workerHeader), Token: token, Refused: stale, Number: b.number, Highest: b.tokens.Highest(LockName)})

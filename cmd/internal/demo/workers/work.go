@@ -24,6 +24,10 @@ const (
 	writeTimeout = 5 * time.Second
 )
 
+// NameKey is the metadata key that has a worker's name. It is the only one that the cluster reports
+// of waiters too. Keep it in sync with worker.py.
+const NameKey = "command"
+
 // Job says who a worker is, and where its agent and the logbook are.
 type Job struct {
 	Name, Agent, Logbook string
@@ -44,6 +48,9 @@ func Work(ctx context.Context, job Job, out io.Writer) error {
 			return new(net.Dialer).DialContext(ctx, "unix", job.Logbook)
 		}},
 	}}
+	if err := w.say(show.Waits, 0); err != nil {
+		return err
+	}
 	for {
 		session, err := raftlock.NewSession(ctx, raftlock.WithSocket(job.Agent), raftlock.WithTTL(ttl))
 		if err != nil {
@@ -52,7 +59,7 @@ func Work(ctx context.Context, job Job, out io.Writer) error {
 		for err == nil {
 			err = w.turn(ctx, session)
 		}
-		if failed := w.say(show.Rests, 0); failed != nil {
+		if failed := w.say(show.Waits, 0); failed != nil {
 			return failed
 		}
 		// The session has probably expired already: this process was paused, or its agent was down.
@@ -78,7 +85,7 @@ func (w *goWorker) turn(ctx context.Context, session *raftlock.Session) error {
 	if err := w.say(show.Waits, 0); err != nil {
 		return err
 	}
-	lock, err := session.Lock(ctx, LockName, raftlock.WithMetadata(map[string]string{"worker": w.job.Name}))
+	lock, err := session.Lock(ctx, LockName, raftlock.WithMetadata(map[string]string{NameKey: w.job.Name}))
 	if err != nil {
 		return err
 	}
@@ -86,11 +93,7 @@ func (w *goWorker) turn(ctx context.Context, session *raftlock.Session) error {
 	if err != nil {
 		return err
 	}
-	if err := w.say(show.Holds, token); err != nil {
-		return err
-	}
-	time.Sleep(workTime)
-	if err := w.write(ctx, token); err != nil {
+	if err := w.use(ctx, token); err != nil {
 		return err
 	}
 	if err := lock.Unlock(ctx); err != nil {
@@ -103,17 +106,32 @@ func (w *goWorker) turn(ctx context.Context, session *raftlock.Session) error {
 	return nil
 }
 
-// write writes to the logbook. A refused write is not an error: the page shows it.
-func (w *goWorker) write(ctx context.Context, token uint64) error {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://logbook/", nil)
-	if err != nil {
+// use does the work of one turn. A refused write is not an error: the page shows it.
+func (w *goWorker) use(ctx context.Context, token uint64) error {
+	// Until the logbook has seen this token, it would accept a late write of the previous holder.
+	if accepted, err := w.send(ctx, http.MethodGet, token); !accepted {
 		return err
+	}
+	if err := w.say(show.Holds, token); err != nil {
+		return err
+	}
+	time.Sleep(workTime)
+	_, err := w.send(ctx, http.MethodPost, token)
+	return err
+}
+
+// send sends a request with a token to the logbook.
+func (w *goWorker) send(ctx context.Context, method string, token uint64) (accepted bool, err error) {
+	r, err := http.NewRequestWithContext(ctx, method, "http://logbook/", nil)
+	if err != nil {
+		return false, err
 	}
 	httpguard.SetToken(r.Header, token)
 	r.Header.Set(workerHeader, w.job.Name)
 	answer, err := w.logbook.Do(r)
 	if err != nil {
-		return fmt.Errorf("logbook: %w", err)
+		return false, fmt.Errorf("logbook: %w", err)
 	}
-	return answer.Body.Close()
+	_ = answer.Body.Close() // only the status matters
+	return answer.StatusCode == http.StatusOK, nil
 }

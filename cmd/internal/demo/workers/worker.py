@@ -8,6 +8,7 @@ import json
 import socket
 import sys
 import time
+import uuid
 
 WORK_TIME, REST_TIME, TTL = 3, 1, "4s"  # as in work.go
 name, agent, logbook = sys.argv[1:]
@@ -24,10 +25,10 @@ class UnixConnection(http.client.HTTPConnection):
         self.sock.connect(self.path)
 
 
-def post(path, url, body=None, headers={}):
+def send(path: str, method: str, url: str, body: object = None, headers: dict = {}) -> tuple:
     connection = UnixConnection(path)
     try:
-        connection.request("POST", url, json.dumps(body), headers)
+        connection.request(method, url, body and json.dumps(body), headers)
         answer = connection.getresponse()
         return answer.status, answer.read()
     finally:
@@ -38,18 +39,29 @@ def say(doing, token=0):
     print(json.dumps({"doing": doing, "token": token}), flush=True)
 
 
+def use(token: int) -> None:
+    headers = {"Raftlock-Token": str(token), "Worker": name}
+    # Until the logbook has seen this token, it would accept a late write of the previous holder.
+    status, _ = send(logbook, "GET", "/", headers=headers)
+    if status == 200:
+        say("holds", token)
+        time.sleep(WORK_TIME)
+        send(logbook, "POST", "/", headers=headers)
+
+
+# Each turn has its own request id, and so its own owner and token. A retry keeps the id, and so its place.
+turn = uuid.uuid4().hex
 while True:
+    say("waits")
     try:
-        say("waits")
-        status, answer = post(agent, "/locks/acquire", {
-            "key": "logbook", "ttl": TTL, "wait": "30s", "metadata": {"worker": name}})
+        status, answer = send(agent, "POST", "/locks/acquire", {
+            "key": "logbook", "ttl": TTL, "wait": "30s", "request_id": turn, "metadata": {"command": name}})
         if status == 200:
+            turn = uuid.uuid4().hex
             token = json.loads(answer)["lock"]["version"]
-            say("holds", token)
-            time.sleep(WORK_TIME)
-            post(logbook, "/", headers={"Raftlock-Token": str(token), "Worker": name})
-            post(agent, "/locks/release", {"key": "logbook", "version": token})
+            use(token)
+            send(agent, "POST", "/locks/release", {"key": "logbook", "version": token})
+            say("rests")
     except (OSError, http.client.HTTPException):
-        pass  # the agent may be down; retry after the rest
-    say("rests")
+        say("waits")  # for the agent, which may be down
     time.sleep(REST_TIME)

@@ -86,21 +86,30 @@ function makeWorker(worker) {
   return w;
 }
 
-function drawWorker(worker, lock) {
+// Says what a worker does. A paused one keeps its place in the queue until the cluster drops it.
+function activity(worker, agent, holds) {
+  const paused = worker.condition === 'paused';
+  if (worker.doing === 'holds') {
+    if (paused) return holds ? 'paused' : 'paused; lock lost';
+    return holds ? 'holds the lock' : 'has lost it';
+  }
+  if (paused) return worker.place ? `paused; number ${worker.place}` : 'paused';
+  if (worker.place) return `number ${worker.place} in queue`;
+  if (worker.doing === 'rests') return 'rests';
+  return agent.condition === 'up' ? 'asks for the lock' : 'waits for its agent';
+}
+
+function drawWorker(worker, { lock, agents }) {
   if (!workers.has(worker.name)) workers.set(worker.name, makeWorker(worker));
   const w = workers.get(worker.name);
   w.paused = worker.condition === 'paused';
   const believes = worker.doing === 'holds';
-  const holds = believes && worker.token >= lock.token;
+  const holds = believes && (worker.token > lock.token || worker.token === lock.token && lock.worker !== '');
   w.e.className = `worker ${w.paused ? 'paused' : holds ? 'holds' : ''}`;
   w.token.hidden = !believes;
   w.token.className = holds ? 'token' : 'token old';
   write(w.token, short(worker.token));
-  write(w.doing, w.paused
-    ? (believes && !holds ? 'paused; lock lost' : 'paused')
-    : believes ? (holds ? 'holds the lock' : 'has lost it')
-      : worker.place ? `number ${worker.place} in queue`
-        : worker.doing === 'waits' ? 'waits for its agent' : 'rests');
+  write(w.doing, activity(worker, agents.find((a) => a.name === worker.agent), holds));
   write(w.pause, w.paused ? 'Resume' : 'Pause');
   w.pause.setAttribute('aria-label', `${w.pause.textContent} ${worker.name}`);
   return holds ? w : null;
@@ -233,7 +242,7 @@ $('stop').onclick = () => send('story', { stop: true });
 function draw(state) {
   for (const agent of state.agents) drawHost(agent, state.leader);
   let holder = null;
-  for (const worker of state.workers) holder = drawWorker(worker, state.lock) ?? holder;
+  for (const worker of state.workers) holder = drawWorker(worker, state) ?? holder;
   moveToken(holder);
   document.body.classList.toggle('leaderless', !state.leader);
   write($('leader'), quorum(state.agents, state.leader, holder?.name));

@@ -1,0 +1,56 @@
+package show
+
+import (
+	"slices"
+	"testing"
+)
+
+func boardOfThree() *Board {
+	return NewBoard(
+		[]Agent{{Name: "n1", Condition: Up}, {Name: "n2", Condition: Up}},
+		[]Worker{{Name: "Ann", Agent: "n1"}, {Name: "Ben", Agent: "n1"}, {Name: "Cho", Agent: "n2"}})
+}
+
+func TestPlacesInTheQueue(t *testing.T) {
+	b := boardOfThree()
+	for _, name := range []string{"Ann", "Ben", "Cho"} {
+		b.Report(name, Waits, 0)
+	}
+	queue := func(names ...string) func() { return func() { b.Observe(Lock{}, names) } }
+	for _, step := range []struct {
+		name string
+		do   func()
+		want []int
+	}{
+		{"the cluster has the order", queue("Cho", "Ann", "Ben"), []int{2, 3, 1}},
+		{"Cho's session has expired", queue("Ann", "Ben"), []int{1, 2, 0}},
+		{"Ben has asked twice", queue("Ben", "Ann", "Ben", "Cho"), []int{2, 1, 3}},
+		{"Ben has got the lock", func() { b.Report("Ben", Holds, 1) }, []int{1, 0, 2}},
+		{"Ann's agent is dead", func() { b.Change(func(s *State) { s.Agent("n1").Condition = Dead }) }, []int{0, 0, 1}},
+	} {
+		step.do()
+		var got []int
+		for _, w := range b.state.Workers {
+			got = append(got, w.Place)
+		}
+		if !slices.Equal(got, step.want) {
+			t.Errorf("%s: %v, want %v", step.name, got, step.want)
+		}
+	}
+}
+
+func TestHolderThatIsShown(t *testing.T) {
+	b := boardOfThree()
+	shows := func(when string, read, want Lock) {
+		t.Helper()
+		if b.Observe(read, nil); b.state.Lock != want {
+			t.Errorf("%s: %+v, want %+v", when, b.state.Lock, want)
+		}
+	}
+	shows("before the logbook has seen the token", Lock{"Ann", 1}, Lock{})
+	b.Report("Ann", Holds, 1)
+	shows("afterwards", Lock{"Ann", 1}, Lock{"Ann", 1})
+	shows("the lock is free", Lock{}, Lock{"", 1})
+	b.Change(func(s *State) { s.Worker("Ben").Condition = Paused })
+	shows("a paused waiter has got it", Lock{"Ben", 2}, Lock{"Ben", 2})
+}
