@@ -1,18 +1,14 @@
 package processes
 
 import (
-	"bufio"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strings"
+	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -27,40 +23,108 @@ import (
 // killed, its lock is free at once, as in any other.
 func TestDemo(t *testing.T) {
 	needs.Long(t)
-	dir := runPath("demo")
-	log, err := os.Create(runPath("demo.log"))
-	must(t, err)
-	defer func() { _ = log.Close() }()
-	demo := home.start(t, spawn{
-		path: program(toolProgram), args: []string{"demo", "--voters", "5", "--forwarders", "2", "--dir", dir}, log: log,
-	})
-	defer demo.kill()
-	c := &cluster{t: t, dir: dir}
-	t.Cleanup(func() {
-		c.tell()
-		c.end()
-	})
-	pids := join(c, demo, filepath.Join(dir, "cluster.json"))
-	c.whole(2*formTime, 5)
+	d := startDemo(t)
 
 	var took []time.Duration
 	for n := range trials(t, 2) {
-		took = append(took, killHolder(c, fmt.Sprintf("demo-%d", n), spawn{}, false))
+		took = append(took, killHolder(d.cluster, fmt.Sprintf("demo-%d", n), spawn{}, false))
 	}
 	figure(t, "from the holder's kill to the next one's grant: %s", spread(took))
-	lateWriteIsRefused(t, runPath("demo.log"))
+	storyOfTheLateWrite(t, d.openPage())
 
-	demo.signal(t, unix.SIGINT)
+	d.process.signal(t, unix.SIGINT)
 	select {
-	case <-demo.done:
+	case <-d.process.done:
 	case <-time.After(formTime):
 		t.Fatalf("the demo has not ended %s after its interrupt", formTime)
 	}
-	for _, pid := range pids {
+	for _, pid := range d.pids {
 		if err := unix.Kill(pid, 0); !errors.Is(err, unix.ESRCH) {
 			t.Errorf("the agent with process id %d outlived the demo: %v", pid, err)
 		}
 	}
+}
+
+// The holder is paused, and goes on as soon as the page shows another one. That one has not written
+// yet, but the late write is refused.
+func TestDemoRefusesALateWrite(t *testing.T) {
+	needs.Long(t)
+	p := startDemo(t).openPage()
+	for range trials(t, 1) {
+		before := p.Lock.Token
+		p.until("a worker gets the lock", func() bool { return p.Lock.Token > before })
+		late := p.Lock
+		p.do("pause", late.Worker)
+		p.until("the lock moves", func() bool { return p.Lock.Token > late.Token })
+		p.do("restore", late.Worker)
+		var i int
+		p.until("the late write", func() bool {
+			i = slices.IndexFunc(p.Book, func(e demoEntry) bool { return e.Token == late.Token })
+			return i >= 0
+		})
+		if !p.Book[i].Refused {
+			t.Fatalf("the write of %+v was accepted: the logbook has %+v", late, p.Book)
+		}
+	}
+}
+
+// An agent is cut off for 30 s while all CPUs are busy. The leader stays, and the lock passes on.
+func TestDemoCutKeepsTheLeader(t *testing.T) {
+	needs.Long(t)
+	const cutTime = 30 * time.Second
+	d := startDemo(t)
+	p := d.openPage()
+	p.until("the first write", func() bool { return len(p.Book) > 0 })
+	for range 2 * runtime.NumCPU() {
+		defer home.start(t, spawn{path: "/bin/sh", args: []string{"-c", "while :; do :; done"}, log: d.log}).kill()
+	}
+	before := statusOf(t, d.agent("n1"))
+	p.do("cut", "f1")
+	for end := time.Now().Add(cutTime); time.Now().Before(end); {
+		written := p.Book[0].Number
+		p.until("the next write", func() bool {
+			if p.Leader != before.LeaderName {
+				t.Fatalf("%s led before the cut, and now %q does", before.LeaderName, p.Leader)
+			}
+			return p.Book[0].Number > written
+		})
+	}
+	if after := statusOf(t, d.agent("n1")); after.Term != before.Term {
+		t.Errorf("the term went from %d to %d", before.Term, after.Term)
+	}
+	if st, err := d.agent("f1").status(); err != nil || st.HasQuorum {
+		t.Errorf("f1 is cut off, so it must answer and have no quorum: %+v, %v", st, err)
+	}
+}
+
+// A demo is a running "raftlock demo" with its agents.
+type demo struct {
+	*cluster
+	process *process
+	pids    []int // of the agents
+	log     *os.File
+}
+
+// startDemo starts a demo, and waits until its cluster is whole.
+func startDemo(t *testing.T) *demo {
+	t.Helper()
+	dir, err := os.MkdirTemp(runPath(), "demo")
+	must(t, err)
+	d := &demo{cluster: &cluster{t: t, dir: dir}}
+	d.log, err = os.Create(dir + ".log")
+	must(t, err)
+	d.process = home.start(t, spawn{
+		path: program(toolProgram), args: []string{"demo", "--voters", "5", "--forwarders", "2", "--dir", dir}, log: d.log,
+	})
+	t.Cleanup(func() {
+		d.process.kill()
+		d.tell()
+		d.end()
+		_ = d.log.Close()
+	})
+	d.pids = join(d.cluster, d.process, filepath.Join(dir, "cluster.json"))
+	d.whole(2*formTime, 5)
+	return d
 }
 
 // join reads the demo's file, and makes the agents in it the agents of c.
@@ -96,67 +160,23 @@ func join(c *cluster, demo *process, file string) (pids []int) {
 	return pids
 }
 
-// lateWriteIsRefused opens the page of the demo, and has a step of its story played: the holder of
-// a lock is paused, somebody else gets the lock and writes, and then the first one goes on and
-// writes too. The workers are written in Go and in Python.
-func lateWriteIsRefused(t *testing.T, log string) {
+// storyOfTheLateWrite has a step of the page's story played: the holder of a lock is paused, somebody
+// else gets the lock and writes, and then the first one goes on and writes too. The workers are written
+// in Go and in Python.
+func storyOfTheLateWrite(t *testing.T, p *demoPage) {
 	t.Helper()
 	const lateWrite = 3
-	var link string
-	until(t, formTime, "the demo tells of its page", func() error {
-		text, err := os.ReadFile(log)
-		if link = regexp.MustCompile(`http://127\.0\.0\.1:\d+/\w+/`).FindString(string(text)); err == nil && link == "" {
-			err = fmt.Errorf("it says %q", text)
-		}
-		return err
-	})
-	client := &http.Client{Timeout: 3 * formTime, Transport: &http.Transport{
-		DisableKeepAlives: true,
-		DialContext: func(_ context.Context, network, address string) (c net.Conn, err error) {
-			home.do(func() { c, err = net.Dial(network, address) }) // the demo is in the network of this thread
-			return c, err
-		},
-	}}
-	states, err := client.Get(link + "state")
-	must(t, err)
-	defer states.Body.Close()
-	answer, err := client.Post(link+"story", "application/json", strings.NewReader(fmt.Sprintf(`{"step":%d}`, lateWrite)))
-	must(t, err)
-	_ = answer.Body.Close()
-	if answer.StatusCode != http.StatusNoContent {
-		t.Fatal(answer.Status)
-	}
-	var state struct {
-		Book []struct {
-			Worker         string
-			Token, Highest uint64
-			Refused        bool
-		}
-		Story struct {
-			Step    int
-			Playing bool
-			Lines   []string
-		}
-	}
-	lines := bufio.NewScanner(states.Body)
-	lines.Buffer(nil, 1<<20)
-	for state.Story.Step != lateWrite || state.Story.Playing {
-		if !lines.Scan() {
-			t.Fatalf("the page's stream has ended: %v; the story is at %+v", lines.Err(), state.Story)
-		}
-		if data, ok := strings.CutPrefix(lines.Text(), "data: "); ok {
-			must(t, json.Unmarshal([]byte(data), &state))
-		}
-	}
+	p.post("story", fmt.Sprintf(`{"step":%d}`, lateWrite))
+	p.until("the end of the story", func() bool { return p.Story.Step == lateWrite && !p.Story.Playing })
 	// Two workers are written in each language, so three of them make both.
 	writers, refused := map[string]bool{}, 0
-	for _, e := range state.Book {
+	for _, e := range p.Book {
 		writers[e.Worker] = true
 		if e.Refused && e.Token < e.Highest {
 			refused++
 		}
 	}
 	if refused != 1 || len(writers) < 3 {
-		t.Errorf("the logbook has %+v; the story said %q", state.Book, state.Story.Lines)
+		t.Errorf("the logbook has %+v; the story said %q", p.Book, p.Story.Lines)
 	}
 }
