@@ -19,7 +19,7 @@
 //     and refuses the caller what it does not allow. For example, a rule for unit:bank.service
 //     may meet a process whose unit the agent cannot see.
 //   - A file with any mistake is refused as a whole. The error names the line of each
-//     mistake, and the word that was probably meant.
+//     mistake, and what is allowed.
 //
 // The package does not know which requests are never refused, such as releases. It is not
 // asked about them.

@@ -3,6 +3,7 @@ package policy
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -30,44 +31,27 @@ func (p *Policy) Remarks() []string {
 // The functions below detect probable typos in patterns, which would silently disable a deny rule.
 // Each returns the end of the sentence "the pattern ...", or "" if the pattern looks right.
 
-// typoIn detects suspicious characters, such as commas from a list without brackets, or curly
-// quotes.
+// typoIn finds a character that is rare in names, such as the comma of a list without brackets.
 func typoIn(text string) string {
 	for _, r := range text {
-		switch {
-		case r == ',' || r == ';':
-			return fmt.Sprintf("has %q, which separates nothing here: write a list as [a, b]", r)
-		case r == ' ':
-			return "has a space: delete it, or write a list as [a, b]"
-		case unicode.Is(unicode.Quotation_Mark, r) || r == '`':
-			return fmt.Sprintf("has the quotation mark %c as a part of the name: use straight quotes around the whole word, or none", r)
-		case !unicode.IsPrint(r) || unicode.In(r, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point):
-			return fmt.Sprintf("has the invisible character %U: delete it", r)
-		case r > unicode.MaxASCII && unicode.In(r, unicode.P, unicode.Sm, unicode.Sk), r == unicode.ReplacementChar:
-			return fmt.Sprintf("has %#U, which is not ASCII: type it again", r)
-		case strings.ContainsRune("[]{}|^", r):
-			return fmt.Sprintf("has %q, which matches only itself: the wildcards are * and ?", r)
+		if strings.ContainsRune(" ,;`'\"[]{}|^\ufffd", r) || !unicode.IsPrint(r) || r > unicode.MaxASCII && unicode.In(r, oddCharacters...) {
+			return fmt.Sprintf("has %#U as a part of the name: write a list as [a, b], and use only straight quotes and the wildcards * and ?", r)
 		}
 	}
 	return ""
 }
 
+var (
+	oddCharacters = []*unicode.RangeTable{unicode.P, unicode.Sm, unicode.Sk, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point}
+	// otherSyntax matches what means something in regular expressions, prefixes, lists and comments.
+	otherSyntax = regexp.MustCompile(`^\.\*$|/\.\*|[$/]$|\\|^[!-]|\*#`)
+)
+
 func typoInLocks(pattern string) string {
-	switch typo := typoIn(pattern); {
-	case typo != "":
-		return typo
-	case pattern == ".*" || strings.Contains(pattern, "/.*") || strings.HasSuffix(pattern, "$") || strings.Contains(pattern, `\`):
-		return "looks like a regular expression: the wildcards are * and ?, and nothing is escaped"
-	case strings.HasSuffix(pattern, "/"):
-		return "matches one name, and is not a prefix: end it with *"
-	case strings.HasPrefix(pattern, "!"):
-		return "begins with !, which negates nothing: put a rule for these locks first"
-	case strings.HasPrefix(pattern, "-"):
-		return "begins with a dash: in a list, a space follows the dash"
-	case strings.Contains(pattern, "*#"):
-		return "has a #: a comment begins after a space"
+	if found := otherSyntax.FindString(pattern); found != "" {
+		return fmt.Sprintf("has %q, in which only the wildcards * and ? have a meaning: write a pattern such as bank/*", found)
 	}
-	return ""
+	return typoIn(pattern)
 }
 
 func typoInPod(pattern string) string {

@@ -208,8 +208,7 @@ func withIDs(who []selector, ids map[Name]ID) []selector {
 	who = slices.Clone(who)
 	for i := range who {
 		if name, ok := who[i].name(); ok {
-			who[i].id, who[i].answered = ids[name], false
-			_, who[i].answered = ids[name]
+			who[i].id, who[i].answered = ids[name]
 		}
 	}
 	return who
