@@ -55,20 +55,12 @@ func isAlphanumericOr(punctuation, text string) bool {
 // mistake, that argument can be PASSWORD=secret or a whole command line. So an unusual name is shown
 // only if such a program exists. An ordinary one need not exist yet: the lock's holder may install it.
 func programName(command string) string {
-	if isOrdinaryPath(command) {
-		return filepath.Base(command)
+	if !isOrdinaryPath(command) {
+		if found, _ := exec.LookPath(command); found == "" {
+			return ""
+		}
 	}
-	if found, _ := exec.LookPath(command); found != "" {
-		return filepath.Base(command)
-	}
-	dir, file := filepath.Split(command)
-	if _, err := os.Stat(dir); err == nil { // otherwise the last slash may be part of a password
-		command = file
-	}
-	if words := strings.Fields(command); len(words) > 0 && isOrdinaryPath(words[0]) {
-		return filepath.Base(words[0])
-	}
-	return ""
+	return filepath.Base(command)
 }
 
 // holderOf describes a lock's holder for messages.

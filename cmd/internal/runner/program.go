@@ -57,37 +57,11 @@ func lookupError(name string, err error) error {
 // startError explains why a program that lookup has found did not start. The kernel reports a problem
 // with the interpreter as if it were one with the program.
 func startError(program string, err error) error {
-	err = fmt.Errorf("%s: %w", program, err)
-	missing := errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ENOTDIR)
-	if info, statErr := os.Stat(program); statErr != nil || !info.Mode().IsRegular() {
-		return err
+	unusable := errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.EACCES)
+	if info, statErr := os.Stat(program); unusable && statErr == nil && info.Mode().IsRegular() {
+		return fmt.Errorf("%s: %w; the file exists, so check its #! line, that it has no CRLF line endings, and that it can run on this system", program, err)
 	}
-	switch interpreter := interpreterOf(program); {
-	case missing && strings.HasSuffix(interpreter, "\r"):
-		return fmt.Errorf("%w; the script has CRLF line endings, so its #! line names the interpreter %q: convert it with dos2unix", err, interpreter)
-	case interpreter != "" && (missing || errors.Is(err, syscall.EACCES)):
-		return fmt.Errorf("%w; the script exists, so check the interpreter %q in its #! line", err, interpreter)
-	case missing:
-		return fmt.Errorf("%w; the file exists, but its interpreter or dynamic loader does not: check that it was built for this system", err)
-	}
-	return err
-}
-
-// interpreterOf returns the program in a script's #! line, or "" if it cannot read one.
-func interpreterOf(script string) string {
-	f, err := os.Open(script)
-	if err != nil {
-		return ""
-	}
-	defer f.Close()
-	var head [256]byte // Linux reads no more
-	n, _ := f.Read(head[:])
-	line, found := strings.CutPrefix(string(head[:n]), "#!")
-	if !found {
-		return ""
-	}
-	line = strings.TrimLeft(line, " \t") + "\n"
-	return line[:strings.IndexAny(line, " \t\n")]
+	return fmt.Errorf("%s: %w", program, err)
 }
 
 // statusOf returns the exit status that shells use for a command that does not exist, or
