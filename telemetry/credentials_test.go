@@ -5,16 +5,10 @@ import (
 	"testing"
 )
 
-func TestWrongEndpointIsShownWithoutCredentials(t *testing.T) {
-	for endpoint, want := range map[string]string{
-		"collector:4318":                   `"collector:4318"`,
-		"user:secret@collector:4318":       `"...@collector:4318"`,
-		"https://user:se@%cret@collector":  `"...@collector"`,
-		"collector:4318/traces?key=secret": `"collector:4318/traces?..."`,
-		"https://user:sec?ret@collector":   `"..."`,
-	} {
-		if err := wrongEndpoint(endpoint, ""); err == nil || !strings.HasPrefix(err.Error(), want+" is not a URL") {
-			t.Errorf("%s: got %v, want an error about %s", endpoint, err, want)
+func TestWrongEndpointIsNotShown(t *testing.T) {
+	for _, endpoint := range []string{"user:secret@collector:4318", "https://user:%secret@collector", "collector:4318/traces?key=secret"} {
+		if err := wrongEndpoint(endpoint, ""); err == nil || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%s: got %v, want an error without the secret", endpoint, err)
 		}
 	}
 }

@@ -2,7 +2,7 @@ package telemetry
 
 import (
 	"cmp"
-	"fmt"
+	"errors"
 	"log/slog"
 	"net/url"
 	"os"
@@ -109,7 +109,7 @@ func (s signal) normalizeExporter() string {
 }
 
 // wrongEndpoint returns an error for an endpoint that the SDK would misunderstand: if
-// the SDK cannot read a URL, it sends to localhost.
+// the SDK cannot read a URL, it sends to localhost. The error omits the endpoint, which may have a password.
 func wrongEndpoint(endpoint, protocol string) error {
 	if endpoint == "" {
 		return nil // the SDK's default
@@ -118,22 +118,7 @@ func wrongEndpoint(endpoint, protocol string) error {
 	if err == nil && (u.Host != "" || protocol == "grpc") {
 		return nil
 	}
-	return fmt.Errorf("%q is not a URL: write it with http:// or https://, such as http://localhost:4318", withoutCredentials(endpoint))
-}
-
-// withoutCredentials hides the user, the password and the query of a URL, also if it is malformed.
-func withoutCredentials(endpoint string) string {
-	user, query := strings.LastIndex(endpoint, "@"), strings.Index(endpoint, "?")
-	if query >= 0 && query < user {
-		return "..."
-	}
-	if query >= 0 {
-		endpoint = endpoint[:query] + "?..."
-	}
-	if user >= 0 {
-		endpoint = "..." + endpoint[user:]
-	}
-	return endpoint
+	return errors.New("its value is not a URL: write it with http:// or https://, such as http://localhost:4318")
 }
 
 // identity returns the attributes that describe this process. The environment may

@@ -82,9 +82,7 @@ type Telemetry struct {
 // made, and then nothing was started.
 func Setup(ctx context.Context, cfg Config) (*Telemetry, error) {
 	t := &Telemetry{registry: prometheus.NewRegistry(), log: cfg.Log, bound: cfg.ShutdownTimeout}
-	if t.bound == 0 {
-		t.bound = shutdownTimeout
-	}
+	t.bound = cmp.Or(t.bound, shutdownTimeout)
 	defer logSDKErrors(cfg.Log).setupDone()
 	env := readEnvironment(cfg.Log)
 	who := t.resource(ctx, cfg)

@@ -316,7 +316,7 @@ func TestVariablesAsPeopleWriteThem(t *testing.T) {
 		{"none in capitals", map[string]string{"OTEL_TRACES_EXPORTER": "None", "OTEL_EXPORTER_OTLP_ENDPOINT": "http://localhost:4318"}, false, false, ""},
 		{"two exporters", map[string]string{"OTEL_TRACES_EXPORTER": "otlp,console"}, false, false, "OTEL_TRACES_EXPORTER names no exporter"},
 		{"no scheme", map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": "localhost:4318"}, false, false,
-			`OTEL_EXPORTER_OTLP_ENDPOINT cannot be used, so nothing is sent to it" error="\"localhost:4318\" is not a URL: write it with http://`},
+			`OTEL_EXPORTER_OTLP_ENDPOINT cannot be used, so nothing is sent to it" error="its value is not a URL: write it with http://`},
 		{"an address without a scheme", map[string]string{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT": "127.0.0.1:4318"}, false, false, "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT cannot be used"},
 		{"gRPC takes a name without a scheme", map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": "localhost:4317", "OTEL_EXPORTER_OTLP_PROTOCOL": "grpc"}, true, false, ""},
 		{"metrics without a scheme", map[string]string{"OTEL_METRICS_EXPORTER": "otlp", "OTEL_EXPORTER_OTLP_ENDPOINT": "localhost:4318"}, false, false, "cannot be used"},
