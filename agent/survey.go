@@ -28,10 +28,7 @@ const (
 // the leader's findings. If no leader is reachable, Survey asks the voters directly, and sets Silent on
 // any that do not answer. obstacle says why this host cannot get locks, if Reach does not explain it.
 func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.MembersAnswer, obstacle *finding.Finding) {
-	members = a.Members(ctx, leader)
-	if members == nil {
-		members = &linkpb.MembersAnswer{}
-	}
+	members = cmp.Or(a.Members(ctx, leader), &linkpb.MembersAnswer{})
 	var causes finding.List
 	host := a.hostFindings()
 	leaderless := a.ClusterID() != "" && a.Reach() != api.Reason_REASON_OK

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -127,9 +128,7 @@ func (c Config) Validate() error {
 	bad(isWildcard(c.Bind) && c.Advertise == "", "bind %s is a wildcard: set --advertise to the address at which other agents reach this host", c.Bind)
 	bad(isWildcard(c.Advertise), "advertise %s is a wildcard: set --advertise to one address of this host", c.Advertise)
 	bad(c.Port < 0 || c.Port > 65535, "gossip port %d must be 0 to 65535: change --gossip-port", c.Port)
-	if err := checkPeerAddress(c.PeerAddress); err != nil {
-		errs = append(errs, err)
-	}
+	bad(!isAddress(c.PeerAddress), "peer address %.60q must be a host:port that other agents can dial, of at most %d bytes", c.PeerAddress, addressBytesMax)
 	bad(len(c.Join) > joinTargetsMax, "%w", typed.Flagf("--join", "names %d agents, which is too many: give at most %d. A few are enough, on hosts that do not fail together", len(c.Join), joinTargetsMax))
 	for _, text := range c.Join {
 		_, err := parseTarget(text)
@@ -142,16 +141,6 @@ func (c Config) Validate() error {
 	bad(c.JoinRetryMin > c.JoinRetryAlone || c.JoinRetryAlone > c.JoinRetryMax,
 		"join retry delays must be in ascending order, got min %s, alone %s, max %s", c.JoinRetryMin, c.JoinRetryAlone, c.JoinRetryMax)
 	return errors.Join(errs...)
-}
-
-func checkPeerAddress(address string) error {
-	if isAddress(address) {
-		return nil
-	}
-	if len(address) > addressBytesMax {
-		return fmt.Errorf("peer address has %d bytes, but at most %d are allowed: use an IP address or a shorter name", len(address), addressBytesMax)
-	}
-	return fmt.Errorf("peer address %.60q must be a host:port that other agents can dial", address)
 }
 
 func isWildcard(host string) bool {
@@ -168,18 +157,10 @@ func isHost(host string) bool {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return ip.Zone() == ""
 	}
-	if host == "" || len(host) > hostBytesMax {
-		return false
-	}
-	for _, r := range []byte(host) {
-		switch {
-		case r >= 'a' && r <= 'z', r >= 'A' && r <= 'Z', r >= '0' && r <= '9', r == '-', r == '.', r == '_':
-		default:
-			return false
-		}
-	}
-	return true
+	return len(host) <= hostBytesMax && hostName.MatchString(host)
 }
+
+var hostName = regexp.MustCompile(`^[\w.-]+$`)
 
 // A target is a join target from the configuration.
 type target struct {

@@ -156,13 +156,5 @@ func isID(id string) bool { return isVisibleASCII(id, idBytesMax) }
 
 // isVisibleASCII accepts only ASCII characters that are visible, so no spaces.
 func isVisibleASCII(text string, bytesMax int) bool {
-	if len(text) > bytesMax {
-		return false
-	}
-	for i := range len(text) {
-		if text[i] <= ' ' || text[i] > '~' {
-			return false
-		}
-	}
-	return true
+	return len(text) <= bytesMax && !strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' })
 }

@@ -213,7 +213,7 @@ func (p *Pool) publish(change func(*metadata)) {
 	report := p.updateViewLocked()
 	p.mu.Unlock()
 	report()
-	signal(p.published)
+	sleep.Wake(p.published)
 }
 
 // newViewLocked makes a view of what is known now.
@@ -304,7 +304,7 @@ func (p *Pool) drain(events <-chan serf.Event, shutdown <-chan struct{}) {
 		select {
 		case e := <-events:
 			if _, ok := e.(serf.MemberEvent); ok {
-				signal(p.membersChanged)
+				sleep.Wake(p.membersChanged)
 			}
 		case <-shutdown:
 			// Serf may still want to send a few events. Empty the buffer, so that they
@@ -383,12 +383,5 @@ func (p *Pool) sendMetadata(ctx context.Context, s *serf.Serf) {
 		if err := s.SetTags(tags); err != nil {
 			p.log.Debug("broadcasting the tags timed out", slog.Any(key.Error, err))
 		}
-	}
-}
-
-func signal(wake chan<- struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
 	}
 }

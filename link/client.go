@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -264,10 +266,7 @@ func (c *Client) removeLink(u *upConn) {
 func (c *Client) Close() {
 	c.mu.Lock()
 	c.closed = true
-	var links []*upConn
-	for u := range c.links {
-		links = append(links, u)
-	}
+	links := slices.Collect(maps.Keys(c.links))
 	c.mu.Unlock()
 	for _, u := range links {
 		u.Close()

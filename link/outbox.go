@@ -1,6 +1,10 @@
 package link
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/raftlock/raftlock/internal/sleep"
+)
 
 // outboxMax is the maximum number of frames that wait in an Outbox. If there are more, the link
 // ends. The limit exceeds command.WaitsAndHoldsMax, because one command can grant all of a
@@ -69,10 +73,7 @@ func (o *Outbox[F]) addLocked(frames ...F) {
 		o.endLocked()
 	default:
 		o.queue = append(o.queue, frames...)
-		select {
-		case o.ready <- struct{}{}:
-		default:
-		}
+		sleep.Wake(o.ready)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -134,10 +135,7 @@ func (u *tenantUpConn) Recv() ([]*Down, error) {
 		if err := checkBatch(b.Frames, b.Welcome != nil, CheckDown); err != nil {
 			return nil, u.end(err)
 		}
-		select {
-		case u.heard <- struct{}{}:
-		default:
-		}
+		sleep.Wake(u.heard)
 		if len(b.Frames) > 0 {
 			return b.Frames, nil
 		}

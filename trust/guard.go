@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -80,9 +81,7 @@ func Open(c Config) (*Guard, error) {
 	g.failedDials = map[string]string{}
 	g.refusals.Interval = refusalLogInterval
 	g.largeProofs = undecided.New(largeProofsMax)
-	if g.log == nil {
-		g.log = slog.New(slog.DiscardHandler)
-	}
+	g.log = cmp.Or(g.log, slog.New(slog.DiscardHandler))
 	mistakes := c.missing()
 	var err error
 	if c.KeyFile != "" {

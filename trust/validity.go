@@ -73,13 +73,10 @@ func firstInvalid(chain, roots []*x509.Certificate, at time.Time) *x509.Certific
 }
 
 // issuers returns the roots that may have issued a certificate of the chain.
-func issuers(chain, roots []*x509.Certificate) (found []*x509.Certificate) {
-	for _, root := range roots {
-		if slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return bytes.Equal(c.RawIssuer, root.RawSubject) }) {
-			found = append(found, root)
-		}
-	}
-	return found
+func issuers(chain, roots []*x509.Certificate) []*x509.Certificate {
+	return slices.DeleteFunc(slices.Clone(roots), func(root *x509.Certificate) bool {
+		return !slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return bytes.Equal(c.RawIssuer, root.RawSubject) })
+	})
 }
 
 const dateLayout = time.DateTime + " MST"

@@ -106,9 +106,7 @@ func (c Config) withDefaults() Config {
 	if c.Kernel == nil {
 		c.Kernel = NewKernel()
 	}
-	if c.Log == nil {
-		c.Log = slog.New(slog.DiscardHandler)
-	}
+	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	if c.Memory == nil {
 		c.Memory = limit.NewMemory(limit.MemoryDefault, c.Log)
 	}

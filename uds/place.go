@@ -1,7 +1,9 @@
 package uds
 
 import (
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -100,10 +102,5 @@ func placeOf(path string) (p Place) {
 }
 
 func isUnit(name string) bool {
-	for _, kind := range []string{".service", ".scope", ".socket", ".mount", ".swap"} {
-		if strings.HasSuffix(name, kind) {
-			return true
-		}
-	}
-	return false
+	return slices.Contains([]string{".service", ".scope", ".socket", ".mount", ".swap"}, filepath.Ext(name))
 }

@@ -18,10 +18,7 @@ const startTicksField = 22 - 3
 // parentheses and newlines. So the name ends at the last closing parenthesis, not at the
 // first.
 func parseStat(line []byte) (command string, startTicks uint64, err error) {
-	_, rest, ok := bytes.Cut(line, []byte(" ("))
-	if !ok {
-		return "", 0, errStat
-	}
+	_, rest, _ := bytes.Cut(line, []byte(" ("))
 	end := bytes.LastIndexByte(rest, ')')
 	if end < 0 {
 		return "", 0, errStat

@@ -233,7 +233,7 @@ func (d *Daemon) openAgent() error {
 	cfg := agent.Config{
 		Name: d.opt.Name, Address: peerAddress, Incarnation: incarnation, Software: d.opt.Version,
 		Clock: d.kernel.clock, Wall: time.Now, Rand: rand.Reader,
-		Network: d.client, Self: d.self, Detours: !d.opt.AcceptsPlaintext(), Gossip: poolView{d.pool}, Store: d.data.ForRecovery(d.log),
+		Network: d.client, Self: d.self, Detours: !d.opt.Trust().Plaintext, Gossip: poolView{d.pool}, Store: d.data.ForRecovery(d.log),
 		Open: d.openWatchedStores, Transport: d.transport,
 		Bootstrap: membership.DefaultConfig(), Consensus: consensus.DefaultConfig(),
 		Host: d.host(), Findings: d.findings(), DialProblem: d.trust.DialProblem, NameOfStopped: d.pool.NameOfStopped,

@@ -100,7 +100,7 @@ func (d *Daemon) security() service.Security {
 	foreignTargets, _ := d.pool.ForeignTargets()
 	expires := d.trust.Expires()
 	return service.Security{
-		Keys: d.trust.Keys(), Plaintext: d.opt.AcceptsPlaintext(),
+		Keys: d.trust.Keys(), Plaintext: d.opt.Trust().Plaintext,
 		Expires: expires, Renew: d.trust.ExpiresSoon(), Expired: !expires.IsZero() && time.Now().After(expires),
 		ForeignTargets: foreignTargets,
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -79,7 +80,7 @@ func TestBadNotificationIsRefused(t *testing.T) {
 			manage(t, time.Second)
 			t.Setenv(name, value)
 			var o options.Options
-			if err := o.FromSystemd(); !errors.Is(err, options.ErrNotify) {
+			if err := o.FromSystemd(); err == nil || !strings.HasPrefix(err.Error(), "service notification: ") {
 				t.Errorf("FromSystemd: %v", err)
 			}
 		})

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,9 +61,7 @@ func (d *Daemon) openTenantPort() error {
 		return fmt.Errorf("--tenants-file: %w", err)
 	}
 	p.updaters = append(p.updaters, p.Registry.Run, certificate.Run)
-	if t.Listen == "" {
-		t.Listen = net.JoinHostPort(d.opt.Bind, options.DefaultTenantPort)
-	}
+	t.Listen = cmp.Or(t.Listen, net.JoinHostPort(d.opt.Bind, options.DefaultTenantPort))
 	// Links have their own pings, so they need no TCP keepalive.
 	l, err := mtu.Listen(net.ListenConfig{KeepAlive: -1}, t.Listen)
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/watch"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/telemetry/measure"
 )
 
@@ -127,10 +128,7 @@ func (h *Half) EndOrphans(ctx context.Context, agent string) {
 
 // Wake makes the ticker check the deadlines at once.
 func (h *Half) Wake() {
-	select {
-	case h.wake <- struct{}{}:
-	default:
-	}
+	sleep.Wake(h.wake)
 }
 
 // tick runs the deadlines and heartbeats of the sessions, and repeats plain requests.

@@ -1,4 +1,4 @@
-// Package sleep has the one wait that a context can cut short. It starts no goroutine.
+// Package sleep has the one wait that a context can cut short, and the one way to wake a loop. It starts no goroutine.
 package sleep
 
 import (
@@ -13,5 +13,13 @@ func For(ctx context.Context, d time.Duration) bool {
 		return true
 	case <-ctx.Done():
 		return false
+	}
+}
+
+// Wake signals a channel of capacity 1, unless a signal is waiting there already. It never blocks.
+func Wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
 }

@@ -63,3 +63,12 @@ func MakeDir(path string) error {
 	}
 	return err
 }
+
+// SyncDir fsyncs a directory, so that a rename in it survives a power failure.
+func SyncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}

@@ -35,9 +35,8 @@ type body interface{ validate() error }
 // disconnect only after that.
 func decode(w http.ResponseWriter, r *http.Request, b body) error {
 	raw, err := io.ReadAll(http.MaxBytesReader(w, r.Body, bodyBytesMax))
-	var large *http.MaxBytesError
-	switch {
-	case errors.As(err, &large):
+	switch _, large := errors.AsType[*http.MaxBytesError](err); {
+	case large:
 		return failure{http.StatusRequestEntityTooLarge, invalid("the body has more than %d KiB: send less", bodyBytesMax>>10)}
 	case err != nil:
 		return invalid("the body cannot be read (%v): send it again", err)

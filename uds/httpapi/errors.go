@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -96,8 +97,7 @@ func count(w http.ResponseWriter, p problem) {
 
 // explain returns the HTTP status of an error, its body, and when the caller should try again.
 func explain(err error) (code int, p problem, later time.Duration) {
-	var f failure
-	if errors.As(err, &f) {
+	if f, ok := errors.AsType[failure](err); ok {
 		code, err = f.status, f.error
 	}
 	st := status.Convert(err)
@@ -114,10 +114,7 @@ func explain(err error) (code int, p problem, later time.Duration) {
 			later = d.RetryDelay.AsDuration()
 		}
 	}
-	if code == 0 {
-		code = statusOf(st.Code(), why, p.Applied)
-	}
-	return code, p, later
+	return cmp.Or(code, statusOf(st.Code(), why, p.Applied)), p, later
 }
 
 // statusOf returns the HTTP status of a refusal. It is 504 (Gateway Timeout) if the outcome is

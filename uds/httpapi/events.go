@@ -186,8 +186,7 @@ func permitOf(mode api.Mode, permit uint32) *int {
 	if mode != api.Mode_MODE_PERMIT {
 		return nil
 	}
-	n := int(permit)
-	return &n
+	return new(int(permit))
 }
 
 // The rest of grpc.ServerStream. The API uses only Context.

@@ -116,7 +116,7 @@ func TestPathsAsPeopleWriteThem(t *testing.T) {
 		{"POST", "/locks/acquire/", 200, `"success":true`},
 		{"GET", "/healthz/", 200, "alive"},
 		{"GET", "/locks/jobs/", 404, `nobody holds the lock \"jobs/\"`},
-		{"GET", "/locks/acquire", 404, `If you want to acquire a lock, send a POST with a body`},
+		{"GET", "/locks/acquire", 404, `POST /locks/acquire takes it`},
 		{"GET", "/locks/", 400, "GET /locks for a list"},
 		{"GET", "/Locks/a", 404, `unknown path \"/Locks/a\": the paths are /locks`},
 		{"DELETE", "/locks/a", 405, "POST to /locks/acquire, /locks/renew or /locks/release"},

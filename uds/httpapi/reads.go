@@ -23,9 +23,6 @@ const (
 // lock, so there is nothing to show.
 func notHeld(key string) error {
 	text := fmt.Sprintf("nobody holds the lock %s: POST /locks/acquire takes it", quoted(key))
-	if verb := strings.TrimSuffix(key, "/"); verb == "acquire" || verb == "renew" || verb == "release" {
-		text = fmt.Sprintf("nobody holds a lock named %s. If you want to %s a lock, send a POST with a body, as curl --data does", quoted(key), verb)
-	}
 	return local(codes.NotFound, api.Reason_REASON_NOT_FOUND, text)
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -113,8 +114,5 @@ func (s *Sidecar) Dismiss() {
 	defer s.guard.mu.Unlock()
 	s.leavePlace()
 	s.leavePrefix()
-	select {
-	case s.guard.dismissed <- struct{}{}:
-	default:
-	}
+	sleep.Wake(s.guard.dismissed)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -70,10 +71,7 @@ func (d *downlink) beatArrived(b *linkpb.Beat, silent [][]byte) bool {
 
 // answerLastBeat wakes answerBeats.
 func (d *downlink) answerLastBeat() {
-	select {
-	case d.newBeat <- struct{}{}:
-	default:
-	}
+	sleep.Wake(d.newBeat)
 }
 
 // answerBeats answers heartbeats. Before each answer it confirms that this agent was still the

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"slices"
 	"time"
 
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -112,12 +113,7 @@ func (b *Bootstrap) expects(l *list) bool {
 	if self == nil || self.ServerID != b.cfg.ServerID || l.Founder == b.cfg.Name {
 		return false
 	}
-	for _, p := range l.Members {
-		if !b.allowed(p.Name) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(l.Members, func(p peer) bool { return !b.allowed(p.Name) })
 }
 
 // refuseLocked returns a refusal that names this agent's cluster and the bootstrap attempt that

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/internal/throttle"
 )
 
@@ -273,10 +274,7 @@ func (b *Bootstrap) save(rec record) error {
 
 // wakeUp makes Run or Watch look at the record again.
 func (b *Bootstrap) wakeUp() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
+	sleep.Wake(b.wake)
 }
 
 // pause waits until ctx ends, the time is over, the view has changed or the record has

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -132,10 +133,7 @@ func (r *Recovery) update(change func(*record) error) error {
 	r.mu.Lock()
 	r.rec = next
 	r.mu.Unlock()
-	select {
-	case r.changed <- struct{}{}:
-	default:
-	}
+	sleep.Wake(r.changed)
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -97,10 +98,7 @@ func (r *Recovery) learn(news ...successor) {
 	changed := !slices.Equal(was, r.known)
 	r.mu.Unlock()
 	if changed || r.Stopped() && r.cfg.Raft.Node() != nil {
-		select {
-		case r.learned <- struct{}{}:
-		default:
-		}
+		sleep.Wake(r.learned)
 	}
 }
 

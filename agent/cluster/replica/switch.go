@@ -12,6 +12,7 @@ import (
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry"
 	"github.com/raftlock/raftlock/telemetry/key"
@@ -117,10 +118,7 @@ func (w *Switch) Heard(term uint64, a *linkpb.BeatAnswer) {
 	}
 	w.said, w.term = a, term
 	w.mu.Unlock()
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	sleep.Wake(w.wake)
 }
 
 // Problem says why the server does not run although the leader wants it to. It is nil if

@@ -1,9 +1,8 @@
 package roles
 
+import "github.com/raftlock/raftlock/internal/sleep"
+
 // Hurry makes Run check the members now, and not after its usual interval.
 func (mgr *Manager) Hurry() {
-	select {
-	case mgr.wake <- struct{}{}:
-	default:
-	}
+	sleep.Wake(mgr.wake)
 }

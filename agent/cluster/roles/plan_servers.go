@@ -78,13 +78,7 @@ func (s Situation) configuredAt(address string) (Server, bool) {
 }
 
 func filter(servers []Server, keep func(Server) bool) []Server {
-	var kept []Server
-	for _, v := range servers {
-		if keep(v) {
-			kept = append(kept, v)
-		}
-	}
-	return kept
+	return slices.DeleteFunc(slices.Clone(servers), func(v Server) bool { return !keep(v) })
 }
 
 func count(servers []Server, what func(Server) bool) int {

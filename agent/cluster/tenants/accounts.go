@@ -180,10 +180,7 @@ func (a *Accounts) signerThat(ctx context.Context, fits func(signer) bool) signe
 	if fits(s) {
 		return s
 	}
-	select {
-	case a.wanted <- struct{}{}:
-	default:
-	}
+	sleep.Wake(a.wanted)
 	select {
 	case <-fetched:
 	case <-time.After(fetchWait):

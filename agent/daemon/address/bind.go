@@ -14,9 +14,6 @@ import (
 // ErrNoMatch means that the interface or subnet of --bind has no address on this host. It may get one later.
 var ErrNoMatch = errors.New("matches no address of this host")
 
-// interfacesNamedMax is how many interfaces an error lists.
-const interfacesNamedMax = 8
-
 // Settings are the options that say where an agent listens.
 type Settings struct {
 	// Bind is an IP address, an interface or a subnet. Advertise is an IP address, or "" for that of Bind.
@@ -83,7 +80,7 @@ func candidatesFor(bind string) ([]netip.Addr, error) {
 	device, err := net.InterfaceByName(bind)
 	if err != nil {
 		return nil, typed.Flagf("--bind", "%q is not an IP address, a subnet or an interface: give an address without a port, "+
-			"a subnet such as 10.0.0.0/16, or one of this host's interfaces (%s)", bind, interfaceNames())
+			"a subnet such as 10.0.0.0/16, or one of this host's interfaces (ip address lists them)", bind)
 	}
 	own, err := device.Addrs()
 	if err != nil {
@@ -138,19 +135,4 @@ func ipsOf(addresses []net.Addr) (ips []netip.Addr) {
 	}
 	slices.SortFunc(ips, netip.Addr.Compare)
 	return slices.Compact(ips)
-}
-
-func interfaceNames() string {
-	all, err := net.Interfaces()
-	if err != nil {
-		return err.Error()
-	}
-	var names []string
-	for _, device := range all {
-		names = append(names, device.Name)
-	}
-	if len(names) > interfacesNamedMax {
-		names = append(names[:interfacesNamedMax], "...")
-	}
-	return strings.Join(names, ", ")
 }

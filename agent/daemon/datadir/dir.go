@@ -150,16 +150,7 @@ func (d *Dir) write(key string, value []byte) (err error) {
 	if err := os.Rename(f.Name(), d.File(key)); err != nil {
 		return err
 	}
-	return syncDir(d.path)
-}
-
-// syncDir fsyncs a directory, which makes its entries durable.
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return storage.SyncDir(d.path)
 }
 
 // File returns the path of a file in the directory.

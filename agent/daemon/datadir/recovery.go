@@ -33,7 +33,7 @@ func (d recoveryDisk) Move(from, to string) error {
 	if err := os.Rename(d.File(from), d.File(to)); err != nil {
 		return err
 	}
-	return errors.Join(syncDir(into), syncDir(filepath.Dir(d.File(from))))
+	return errors.Join(storage.SyncDir(into), storage.SyncDir(filepath.Dir(d.File(from))))
 }
 
 // NewRaft implements recovery.Disk.
@@ -45,5 +45,5 @@ func (d recoveryDisk) NewRaft(directory string) (*hraft.Stores, error) {
 	if err != nil {
 		return nil, err
 	}
-	return stores, syncDir(d.path)
+	return stores, storage.SyncDir(d.path)
 }

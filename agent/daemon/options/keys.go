@@ -19,9 +19,6 @@ func (o Options) Trust() trust.Config {
 	}
 }
 
-// AcceptsPlaintext reports whether a peer may connect without a key.
-func (o Options) AcceptsPlaintext() bool { return o.Trust().Plaintext }
-
 // whyKeyIsNeeded names a setting that only makes sense with other agents, or returns nil.
 func (o Options) whyKeyIsNeeded() error {
 	switch bind, err := o.Addresses().Resolve(); {
@@ -51,9 +48,4 @@ func (o Options) validateKeys() error {
 	c.Log = slog.New(slog.DiscardHandler) // a start logs the same lines later
 	_, err := trust.Open(c)
 	return errors.Join(missing, err)
-}
-
-// keyRemarks returns warnings about the parts of key and certificate files that cannot be used.
-func (o Options) keyRemarks() []error {
-	return append(o.Trust().Warnings(), trust.ServerCertificateWarnings(o.TenantPort.Cert, o.TenantPort.Key)...)
 }

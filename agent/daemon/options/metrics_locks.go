@@ -6,7 +6,6 @@ import (
 
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/telemetry"
 )
 
@@ -42,16 +41,4 @@ func (o Options) validateMetricsLocks(bad complain) {
 		complaint := command.ValidNameAs("pattern", pattern)
 		bad(complaint != "", "--metrics-locks", "%.80q: %s", item, complaint)
 	}
-}
-
-// metricsLocksRemarks warns of patterns that look like regular expressions, or like several items. A lock's
-// name may have any of these characters, so they are not refused.
-func (o Options) metricsLocksRemarks() (remarks []error) {
-	for _, item := range o.MetricsLocks {
-		_, pattern, _ := strings.Cut(item, "=")
-		if i := strings.IndexAny(pattern, `[]{}()|^$\,=`); i >= 0 {
-			remarks = append(remarks, typed.Flagf("--metrics-locks", "%.80q matches only locks with %q in their names: the only wildcards are * and ?", item, pattern[i]))
-		}
-	}
-	return remarks
 }

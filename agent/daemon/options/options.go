@@ -1,6 +1,7 @@
 package options
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -168,10 +169,7 @@ type Options struct {
 
 // Default returns the defaults of the daemon. The caller must set Log.
 func Default() Options {
-	name, err := os.Hostname()
-	if err != nil {
-		name = "" // Validate reports the missing name
-	}
+	name, _ := os.Hostname() // Validate reports a missing name
 	return Options{
 		Name: name, DataDir: "/var/lib/raftlock", Socket: "/run/raftlock.sock", AdminSocket: "/run/raftlock-admin.sock",
 		Bind: "127.0.0.1", GossipPort: gossip.DefaultConfig().Port, PeerPort: 7950,
@@ -206,9 +204,5 @@ func (o Options) AwaitAddress(ctx context.Context) {
 
 // Advertised returns the address at which other agents reach a port of this agent.
 func (o Options) Advertised(port int) string {
-	host := o.Advertise
-	if host == "" {
-		host = o.Bind
-	}
-	return net.JoinHostPort(host, strconv.Itoa(port))
+	return net.JoinHostPort(cmp.Or(o.Advertise, o.Bind), strconv.Itoa(port))
 }

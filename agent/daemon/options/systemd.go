@@ -1,7 +1,6 @@
 package options
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -23,21 +22,12 @@ const (
 // listenFDsMax is the highest accepted value of LISTEN_FDS.
 const listenFDsMax = 16
 
-// Errors of Options.FromSystemd.
-var (
-	// ErrActivation means that systemd passed a socket with an unknown name or of the wrong type.
-	// The socket units need fixing.
-	ErrActivation = errors.New("socket activation")
-	// ErrNotify: NOTIFY_SOCKET or WATCHDOG_USEC cannot be used.
-	ErrNotify = errors.New("service notification")
-)
-
 // FromSystemd reads systemd's settings from the environment, and unsets their variables: activated
 // sockets, the notification socket and the watchdog interval. Without systemd it changes nothing.
 // Call it once, before starting any child process.
 func (o *Options) FromSystemd() error {
 	if err := checkListenFDs(); err != nil {
-		return fmt.Errorf("%w: %w", ErrActivation, err)
+		return fmt.Errorf("socket activation: %w", err)
 	}
 	o.UnitDirectories = append(filepath.SplitList(os.Getenv("STATE_DIRECTORY")), filepath.SplitList(os.Getenv("LOGS_DIRECTORY"))...)
 	files := activation.Files(true) // also sets close-on-exec
@@ -47,11 +37,11 @@ func (o *Options) FromSystemd() error {
 	}
 	if err != nil {
 		o.CloseActivated()
-		return fmt.Errorf("%w: %w", ErrActivation, err)
+		return fmt.Errorf("socket activation: %w", err)
 	}
 	if err := o.notifying(); err != nil {
 		o.CloseActivated()
-		return fmt.Errorf("%w: %w", ErrNotify, err)
+		return fmt.Errorf("service notification: %w", err)
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package options
 
 import (
-	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -102,7 +101,7 @@ func TestManyHandedInAreRefused(t *testing.T) {
 	t.Setenv("LISTEN_FDS", strconv.Itoa(listenFDsMax+1))
 	var o Options
 	// No files were created, so none of this process's own descriptors was closed.
-	if err := o.FromSystemd(); !errors.Is(err, ErrActivation) || !strings.Contains(err.Error(), "LISTEN_FDS") {
+	if err := o.FromSystemd(); err == nil || !strings.Contains(err.Error(), "LISTEN_FDS") {
 		t.Errorf("FromSystemd: %v", err)
 	}
 }

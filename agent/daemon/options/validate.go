@@ -15,8 +15,10 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/daemon/address"
+	"github.com/raftlock/raftlock/agent/daemon/policyfile"
 	"github.com/raftlock/raftlock/gossip"
 	"github.com/raftlock/raftlock/internal/typed"
+	"github.com/raftlock/raftlock/trust"
 	"github.com/raftlock/raftlock/uds"
 )
 
@@ -46,20 +48,21 @@ func (o Options) Validate() error {
 	o.validateSockets(bad)
 	o.validateGroup(bad)
 	o.validateMetricsLocks(bad)
+	o.validateLimits(bad)
+	if o.PolicyFile != "" {
+		errs = append(errs, policyfile.Check(o.PolicyFile))
+	}
 	if o.validateTenant(bad); o.Role == RoleTenant {
-		o.validateLimits(bad)
 		o.Join = nil // only the name is left to check
-		return errors.Join(errors.Join(errs...), o.validatePolicy(), o.validateGossip())
+		return errors.Join(errors.Join(errs...), o.validateGossip())
 	}
 	o.validateNetwork(bad)
 	o.validateTenantPort(bad)
 	o.validateFounding(bad)
 	validatePlace(bad, "--zone", o.Zone, zoneBytesMax)
 	validatePlace(bad, "--machine", o.Machine, machineBytesMax)
-	o.validateReplacing(bad)
 	o.validateTimings(bad)
-	o.validateLimits(bad)
-	return errors.Join(errors.Join(errs...), o.validateKeys(), o.validatePolicy(), o.validateGossip())
+	return errors.Join(errors.Join(errs...), o.validateKeys(), o.validateGossip())
 }
 
 // validateGroup checks that the group for the application socket exists, and that a socket from
@@ -89,11 +92,10 @@ func (o Options) validateGossip() error {
 // Remarks returns warnings about options that are valid but probably mistakes: policy rules that
 // have no effect, unusable addresses and, if the agent has no cluster yet, settings that keep it from joining one.
 func (o Options) Remarks() (remarks []error) {
-	for _, remark := range slices.Concat(o.policyRemarks(), o.tenantsRemarks()) {
+	for _, remark := range slices.Concat(policyfile.Remarks(o.PolicyFile), o.tenantsRemarks()) {
 		remarks = append(remarks, errors.New(remark))
 	}
-	remarks = append(remarks, o.metricsLocksRemarks()...)
-	remarks = append(remarks, o.keyRemarks()...)
+	remarks = slices.Concat(remarks, o.Trust().Warnings(), trust.ServerCertificateWarnings(o.TenantPort.Cert, o.TenantPort.Key))
 	if !o.Dev && o.Role != RoleTenant {
 		remarks = append(remarks, o.Addresses().Remarks()...)
 	}
@@ -198,12 +200,9 @@ func validatePlace(bad complain, flag, name string, bytesMax int) {
 	bad(!utf8.ValidString(name), flag, "%q is not UTF-8: save the settings as UTF-8, or use only ASCII", name)
 }
 
-func (o Options) validateReplacing(bad complain) {
+func (o Options) validateTimings(bad complain) {
 	bad(o.ReplaceAfter != typed.Never && o.ReplaceAfter < replaceAfterMin,
 		"--replace-after", "%s would replace voters that only restart: give %s or more, or off", o.ReplaceAfter, replaceAfterMin)
-}
-
-func (o Options) validateTimings(bad complain) {
 	bad(o.HeartbeatInterval < time.Millisecond || o.HeartbeatInterval > time.Minute, "--heartbeat-interval", "%s: give 1ms to 1m", o.HeartbeatInterval)
 	bad(o.ElectionTimeout < HeartbeatsMissed*o.HeartbeatInterval,
 		"--election-timeout", "%s is below ten times --heartbeat-interval %s: raise it to %s, or lower the interval",

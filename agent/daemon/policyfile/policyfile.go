@@ -87,7 +87,7 @@ func readPolicy(path string) (*policy.Policy, []string, error) {
 
 // parsePolicy takes the results of filewatch.Read.
 func parsePolicy(path string, content []string, err error) (*policy.Policy, error) {
-	if missing := (*fs.PathError)(nil); errors.As(err, &missing) {
+	if missing, ok := errors.AsType[*fs.PathError](err); ok {
 		return nil, typed.Flagf("--policy-file", "%s: %w", path, missing.Err)
 	} else if err != nil {
 		return nil, typed.Flagf("--policy-file", "%w", err)

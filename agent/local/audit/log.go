@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -159,10 +160,7 @@ func (g gap) line(now time.Time, user string) Line {
 }
 
 func (l *Log) wakeUp() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	sleep.Wake(l.wake)
 }
 
 // Reopen makes the writer reopen the path, so that new lines go to a new file after logrotate has

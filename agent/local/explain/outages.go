@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"log/slog"
 	"time"
 )
@@ -44,9 +45,7 @@ func (o *outages) add(p period) {
 func (r *Recorder) BeatSent(now time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.outages.asked == 0 {
-		r.outages.asked = now
-	}
+	r.outages.asked = cmp.Or(r.outages.asked, now)
 }
 
 // LinkLost notes the end of a link.

@@ -9,9 +9,10 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/internal/surrogate"
 )
 
 const (
@@ -142,12 +143,14 @@ func decodeRequest(line []byte, m any) error {
 	return decode(line, m)
 }
 
-// decode decodes a whole message, and refuses text that the decoder would change.
+// decode decodes a whole message. It refuses half of a surrogate pair, which encoding/json replaces by
+// U+FFFD, so that two names would become one lock.
 func decode(line []byte, m any) error {
-	if half, found := surrogate.Half(line); found {
-		return fmt.Errorf(`the message has half of a surrogate pair (\u%04x): send whole characters`, half)
+	err := strictDecoder(line).Decode(m)
+	if err == nil && bytes.Contains(line, []byte(`\u`)) && !jsontext.Value(line).IsValid(jsontext.AllowDuplicateNames(true)) {
+		return errors.New("the message has half of a surrogate pair: send whole characters")
 	}
-	return explain(strictDecoder(line).Decode(m))
+	return explain(err)
 }
 
 // strictDecoder refuses unknown fields: a misspelled field such as "shared" must not silently

@@ -13,6 +13,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/lease"
 )
 
@@ -395,10 +396,7 @@ func (c *Client) pause(ctx context.Context, w *wait, refused bool) error {
 
 // askSoon makes a wait resend its acquire at once.
 func (w *wait) askSoon() {
-	select {
-	case w.soon <- struct{}{}:
-	default:
-	}
+	sleep.Wake(w.soon)
 }
 
 // queues reports whether r says that the request is in the lock's queue.

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -107,10 +108,7 @@ func (s *search) ask(ctx context.Context) *poll {
 // is called after a poll that led to no link, and while the linked leader answers no
 // heartbeats.
 func (s *search) reportNoLeader(p *poll) {
-	voters := s.voters
-	if voters == 0 {
-		voters = p.asked // this agent has just started
-	}
+	voters := cmp.Or(s.voters, p.asked) // an agent that has just started knows no voters
 	if p.answered >= voters/2+1 {
 		s.silent = 0
 	} else if !p.partial {
@@ -161,9 +159,7 @@ func (r *Router) findLeader(ctx context.Context, addresses []string, voters int,
 		ask(to)
 	}
 	p := &poll{asked: len(asked), named: target{term: above}}
-	if voters == 0 {
-		voters = p.asked
-	}
+	voters = cmp.Or(voters, p.asked)
 	answered := make(map[string]bool) // by server id: one server may answer at two addresses
 	for received := 0; received < len(asked); received++ {
 		x := <-answers

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/uplink"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -115,7 +116,7 @@ func (s *search) receive(conn link.UpConn, out *sender, leader Leader) {
 		s.cfg.Parts.Receive(frames)
 		if beat {
 			s.informant.served(leader)
-			signal(out.beats)
+			sleep.Wake(out.beats)
 		}
 	}
 }

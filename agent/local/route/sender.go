@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/uplink"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link"
 )
 
@@ -56,14 +57,7 @@ func (s *sender) Send(f *link.Up) {
 	s.mu.Unlock()
 	s.outbox.Send(f)
 	if f.GetBeat() != nil {
-		signal(s.beats)
-	}
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		sleep.Wake(s.beats)
 	}
 }
 

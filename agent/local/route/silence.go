@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 // If the leader sends nothing for suspectAfter while answers are outstanding, it may have been
@@ -32,7 +34,7 @@ func (s *search) awaitSuccessor(ctx context.Context, out *sender) (next target) 
 			due = out.silent.C
 			continue
 		}
-		signal(out.suspected)
+		sleep.Wake(out.suspected)
 		p := s.askInformant(ctx, s.term)
 		if p == nil {
 			p = s.findLeader(ctx, s.SomeVoters(), 1, s.term)

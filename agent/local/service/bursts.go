@@ -75,7 +75,7 @@ func (s *API) pass(ctx context.Context, g *gate, d demand) (leave, lasts func(),
 // awaitPassed waits until shortly before the caller's deadline. Without one, it waits for as long as a leader is reachable.
 func (s *API) awaitPassed(ctx context.Context, t *ticket) error {
 	for {
-		waiting, cancel := bounded(ctx)
+		waiting, cancel := Bounded(ctx)
 		select {
 		case <-t.passed:
 		case <-waiting.Done():

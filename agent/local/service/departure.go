@@ -22,7 +22,7 @@ func (s *API) releaser(request context.Context, q *api.ReleaseRequest) (context.
 	if s.cfg.Departure != nil {
 		by.Departure = s.cfg.Departure(request)
 	}
-	ctx, cancel := bounded(request)
+	ctx, cancel := Bounded(request)
 	if by.Departure == nil {
 		return ctx, cancel, by
 	}
@@ -100,7 +100,7 @@ func (s *API) finishRelease(request context.Context, q *api.ReleaseRequest) {
 		defer s.lingering.remove(x)
 		by := plain.Releaser{Departure: func() (uint64, bool) { return 0, true }}
 		for again := true; again; {
-			ctx, cancel := bounded(context.WithoutCancel(request))
+			ctx, cancel := Bounded(context.WithoutCancel(request))
 			_, err := s.release(ctx, q, by)
 			again = unfinished(ctx, err)
 			cancel()

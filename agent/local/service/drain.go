@@ -27,7 +27,7 @@ const (
 // role move to other agents. It refuses new sessions and acquires, unless it has to wait for
 // another host's drain, or the caller is part of the work for which it waits.
 func (d *Admin) Drain(ctx context.Context, q *api.DrainRequest) (*api.DrainResponse, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := Bounded(ctx)
 	defer cancel()
 	sessions, out := d.s.a.Sessions(), &api.DrainResponse{}
 	if q.Cancel {

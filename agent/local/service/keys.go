@@ -137,13 +137,8 @@ func allHave(agents int) string {
 }
 
 // without returns the agents that lack the key with this id.
-func without(id string, all []Seen) (missing []Seen) {
-	for _, a := range all {
-		if !slices.Contains(a.Keys, id) {
-			missing = append(missing, a)
-		}
-	}
-	return missing
+func without(id string, all []Seen) []Seen {
+	return slices.DeleteFunc(slices.Clone(all), func(a Seen) bool { return slices.Contains(a.Keys, id) })
 }
 
 func agentNames(all []Seen) (out []string) {

@@ -114,7 +114,7 @@ func selects(q *api.FindHoldsRequest, h *api.MatchingHold) bool {
 // reclaimAll revokes holds, and returns those that had not ended by themselves. It stops at the
 // first error, and then returns those that it knows to be revoked.
 func (s *API) reclaimAll(ctx context.Context, all []match) (done []*api.MatchingHold, err error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := Bounded(ctx)
 	defer cancel()
 	for some := range slices.Chunk(all, reclaimsAtOnce) {
 		held, errs := make([]bool, len(some)), make([]error, len(some))

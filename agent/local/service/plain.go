@@ -246,7 +246,7 @@ func (s *API) Renew(ctx context.Context, q *api.RenewRequest) (*api.RenewRespons
 		return nil, err
 	}
 	defer s.pace(ctx, s.gatesOf(identity).renewals, q.Lock)()
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := Bounded(ctx)
 	defer cancel()
 	owner, token, err := s.holdNamed(ctx, q.Lock, q.Owner, q.Token)
 	if err != nil {

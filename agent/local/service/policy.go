@@ -213,7 +213,7 @@ func (s *API) list(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, e
 	if s.cfg.Policy == nil {
 		return s.query(ctx, q)
 	}
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := Bounded(ctx)
 	defer cancel()
 	limit := int(cmp.Or(q.GetList().Limit, pageMax))
 	for {

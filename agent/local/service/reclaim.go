@@ -17,7 +17,7 @@ import (
 // It reads the current holders first and names them in the command, so that a retry cannot affect a
 // later holder.
 func (s *API) reclaim(ctx context.Context, r *command.Reclaim) (*api.Holder, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := Bounded(ctx)
 	defer cancel()
 	read, err := s.get(ctx, &api.GetRequest{Lock: r.Lock})
 	if err != nil {

@@ -342,7 +342,7 @@ func (s *API) query(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, 
 	if proto.Size(q) > queryBytesMax {
 		return nil, queryTooLong()
 	}
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := Bounded(ctx)
 	defer cancel()
 	if q.Stale && s.tenant == nil && s.a.ClusterID() != "" {
 		r, err := s.a.ReadStale(ctx, q)
@@ -369,9 +369,7 @@ func (s *API) query(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, 
 func refusedRead(r *linkpb.QueryAnswer) error { return refused(translate.Reason(r.Refusal), r.Detail) }
 
 // Bounded limits a request to the caller's deadline, or to the default timeout.
-func Bounded(ctx context.Context) (context.Context, context.CancelFunc) { return bounded(ctx) }
-
-func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+func Bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	return boundedBy(ctx, readTimeout)
 }
 

@@ -78,7 +78,7 @@ func failedGet(err error) *api.GetResult {
 
 // queryAll makes several reads, from this agent's replica or through the leader.
 func (s *API) queryAll(ctx context.Context, queries []*linkpb.Query, here bool) (answers []*linkpb.QueryAnswer, err error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := Bounded(ctx)
 	defer cancel()
 	if !here {
 		return s.a.Plain().QueryAll(ctx, queries)

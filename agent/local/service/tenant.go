@@ -138,7 +138,7 @@ func prefixed[Q, R proto.Message](ctx context.Context, s *API, q Q, serve func(c
 
 // awaitTenant waits until the sidecar knows its tenant. It fails while the cluster refuses the sidecar.
 func (s *API) awaitTenant(ctx context.Context) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := Bounded(ctx)
 	defer cancel()
 	for {
 		changed := s.a.Sessions().ReachChanged()

@@ -11,7 +11,7 @@ import (
 
 // ListTenantSidecars lists the sidecars of a tenant that are connected to the leader.
 func (d *Admin) ListTenantSidecars(ctx context.Context, q *api.ListTenantSidecarsRequest) (*api.ListTenantSidecarsResponse, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := Bounded(ctx)
 	defer cancel()
 	m, err := d.s.a.TenantLinks(ctx, q.Tenant)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 
 // TransferLeader makes another voter the leader, and waits until this agent is connected to it.
 func (d *Admin) TransferLeader(ctx context.Context, q *api.TransferLeaderRequest) (*api.TransferLeaderResponse, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := Bounded(ctx)
 	defer cancel()
 	members, err := d.members(ctx)
 	if err != nil {

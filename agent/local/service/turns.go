@@ -21,7 +21,7 @@ func (s *API) listTurn(ctx context.Context, stale bool) (done func(), err error)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := Bounded(ctx)
 	defer cancel()
 	done, err = turns.Take(ctx, identity)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 // streamQueueMax is how many responses may wait to be written to one application. If the
@@ -125,7 +126,7 @@ func (s *stream) sendWithin(limit int, r *api.SessionResponse) {
 	if over {
 		s.abort()
 	}
-	s.wake()
+	sleep.Wake(s.ready)
 }
 
 // countListPart charges the memory for one part of the application's lock list, until forgetList is
@@ -146,7 +147,7 @@ func (s *stream) finish() {
 	s.mu.Lock()
 	s.finished = true
 	s.mu.Unlock()
-	s.wake()
+	sleep.Wake(s.ready)
 }
 
 // abort closes the stream at once.
@@ -154,15 +155,8 @@ func (s *stream) abort() {
 	s.mu.Lock()
 	s.dead = true
 	s.mu.Unlock()
-	s.wake()
+	sleep.Wake(s.ready)
 	s.Close()
-}
-
-func (s *stream) wake() {
-	select {
-	case s.ready <- struct{}{}:
-	default:
-	}
 }
 
 // write sends what is queued until the stream is finished or dead.

@@ -1,6 +1,9 @@
 package uplink
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // The number of acquires that a part may have in flight. windowMax is half of the leader's queue.
 const (
@@ -49,9 +52,7 @@ func (w *window) limit() int {
 func (w *window) committed(t timing, inFlight int, backlog bool) {
 	w.estimateRoundTrip(t)
 	first := windowFirst + farRate*(w.roundTrip+t.replication).Seconds()
-	if w.size == 0 {
-		w.size = first
-	}
+	w.size = cmp.Or(w.size, first)
 	delay := t.queued + t.onLink - w.roundTrip
 	allowed := min(max(t.replication-delayUsual, delayUsual), delayMax) + w.roundTrip/2
 

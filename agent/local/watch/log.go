@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
@@ -60,9 +61,7 @@ func newChangeLog[C any](from Position) *changeLog[C] {
 func (l *changeLog[C]) Add(changes []C, time int64, at func(i int) Position) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.since == 0 {
-		l.since = time
-	}
+	l.since = cmp.Or(l.since, time)
 	if len(changes) == 0 {
 		return
 	}

@@ -94,6 +94,5 @@ func permitOf(h *command.Holder) *int {
 	if h.Mode != command.Mode_MODE_PERMIT {
 		return nil
 	}
-	permit := int(h.Permit)
-	return &permit
+	return new(int(h.Permit))
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/internal/storage"
 )
 
 // ErrExists means that the target file already exists. It was not changed.
@@ -31,9 +33,7 @@ func Save(path string, replace bool, from io.Reader) (index uint64, err error) {
 		return 0, err
 	}
 	dir, name := filepath.Split(path)
-	if dir == "" {
-		dir = "."
-	}
+	dir = cmp.Or(dir, ".")
 	part, err := os.CreateTemp(dir, name+".part-*")
 	if err != nil {
 		return 0, err
@@ -57,7 +57,7 @@ func Save(path string, replace bool, from io.Reader) (index uint64, err error) {
 	if err := os.Rename(part.Name(), path); err != nil {
 		return 0, err
 	}
-	return index, syncDir(dir)
+	return index, storage.SyncDir(dir)
 }
 
 // checkTarget returns an error if the backup may not be written to path. A device or a directory is
@@ -75,13 +75,4 @@ func checkTarget(path string, replace bool) error {
 		return fmt.Errorf("%w: %s", ErrExists, path)
 	}
 	return nil
-}
-
-// syncDir fsyncs a directory, so that a rename in it survives a power failure.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

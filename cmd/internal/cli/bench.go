@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -95,9 +96,7 @@ func (g *global) bench(cmd *cobra.Command, cfg benchmark.Config, ttl time.Durati
 		return g.explain(err)
 	}
 	defer client.Close()
-	if cfg.Prefix == "" {
-		cfg.Prefix = fmt.Sprintf("raftlock-bench/%d/", os.Getpid())
-	}
+	cfg.Prefix = cmp.Or(cfg.Prefix, fmt.Sprintf("raftlock-bench/%d/", os.Getpid()))
 	epoch := time.Now()
 	cfg.Open = func(ctx context.Context) (*raftlock.Session, error) { return client.Session(ctx) }
 	cfg.OpenTimeout, cfg.Clock = g.timeout, func() time.Duration { return time.Since(epoch) }

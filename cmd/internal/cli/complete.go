@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"net"
 	"strings"
 	"time"
 
@@ -34,11 +33,9 @@ func (g *global) lockNames(cmd *cobra.Command, args []string, typed string) ([]s
 		defer cancel()
 	}
 	// Fail fast if no agent listens. The SDK client would retry until the timeout.
-	conn, err := new(net.Dialer).DialContext(ctx, "unix", g.socket)
-	if err != nil {
+	if obstacle, _ := g.checkAgent(ctx); obstacle != nil {
 		return nil, directive
 	}
-	_ = conn.Close()
 	client, err := raftlock.NewClient(raftlock.WithSocket(g.socket))
 	if err != nil {
 		return nil, directive

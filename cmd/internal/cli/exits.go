@@ -68,8 +68,7 @@ var adviceTable = []struct {
 // explain turns the error of a request into an exitError. It chooses the exit status and
 // adds what to do next.
 func (g *global) explain(err error) error {
-	var exit *exitError
-	if err == nil || errors.As(err, &exit) {
+	if _, explained := errors.AsType[*exitError](err); err == nil || explained {
 		return err
 	}
 	if errortext.IsAdminSocket(err) {
@@ -86,12 +85,12 @@ func (g *global) explain(err error) error {
 	if isWriteError(err) {
 		return &exitError{code: exitcode.Output, err: fmt.Errorf("the agent has answered, but the output could not be written: %w", err)}
 	}
-	var told *raftlock.Error
-	if errors.As(err, &told) && told.Detail != "" {
+	told, ok := errors.AsType[*raftlock.Error](err)
+	if ok && told.Detail != "" {
 		// Only the agent sets Detail, so the agent is running and needs no hint about the socket.
 		return &exitError{code: exitcode.NotAcquired, err: fmt.Errorf("%w; check raftlock status, then try again", err)}
 	}
-	if told != nil && errors.Is(told, syscall.ECONNREFUSED) { // the SDK has given the advice
+	if ok && errors.Is(told, syscall.ECONNREFUSED) { // the SDK has given the advice
 		return &exitError{code: exitcode.NoAgent, err: err}
 	}
 	next := console.NoAgentHint(g.socket)
@@ -112,8 +111,7 @@ func isWriteError(err error) bool {
 
 // withAdvice appends next to err, unless the agent or the SDK has worded the refusal: they know its cause.
 func withAdvice(err error, next string) error {
-	var told *raftlock.Error
-	if next == "" || errors.As(err, &told) && told.Detail != "" {
+	if next == "" || agentAnswered(err) {
 		return err
 	}
 	return fmt.Errorf("%w; %s", err, next)

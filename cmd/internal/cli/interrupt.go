@@ -52,8 +52,7 @@ func withSignalStatus(ctx context.Context, err error) error {
 	if err == nil || !errors.As(context.Cause(ctx), &by) {
 		return err
 	}
-	var told *exitError
-	if errors.As(err, &told) {
+	if told, ok := errors.AsType[*exitError](err); ok {
 		err = told.err
 	}
 	ending := &exitError{code: exitcode.Signal + int(by.signal), err: err}

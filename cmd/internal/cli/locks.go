@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -104,7 +105,7 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 	if queue := console.QueueText(l); queue != "" {
 		fmt.Fprintf(&b, "queue:    %s\n", plain(queue))
 	}
-	for _, k := range sortedKeys(l.Metadata) {
+	for _, k := range slices.Sorted(maps.Keys(l.Metadata)) {
 		fmt.Fprintf(&b, "metadata: %s=%s\n", quoteName(k), quoteName(l.Metadata[k]))
 	}
 	if user := otherUser(l.Owner, l.User); user != "" && l.Holders <= 1 {

@@ -143,8 +143,7 @@ func (a *acquisition) run(cmd *cobra.Command, lock string) error {
 		// for the interruption.
 		return l, withSignalStatus(ctx, err)
 	}))
-	var refused *exitError
-	if errors.As(err, &refused) && refused.code == exitcode.NotAcquired && errors.Is(err, raftlock.ErrHeld) {
+	if refused, ok := errors.AsType[*exitError](err); ok && refused.code == exitcode.NotAcquired && errors.Is(err, raftlock.ErrHeld) {
 		refused.code = a.conflict
 		if a.quiet {
 			refused.err = nil
@@ -222,8 +221,7 @@ func adviseWait(err error, req raftlock.PlainAcquire) error {
 
 // adviseIfUnknown appends the advice next to err if the request may or may not have been applied.
 func adviseIfUnknown(err error, next string) error {
-	var failed *raftlock.Error
-	if errors.As(err, &failed) && failed.Applied == raftlock.AppliedUnknown {
+	if failed, ok := errors.AsType[*raftlock.Error](err); ok && failed.Applied == raftlock.AppliedUnknown {
 		return fmt.Errorf("%w; %s", err, next)
 	}
 	return err

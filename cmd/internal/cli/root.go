@@ -17,6 +17,7 @@ import (
 
 	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/sleep"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -98,9 +99,7 @@ func newHelp() *cobra.Command {
 
 // suggestions returns the commands below cmd that the user may have meant.
 func suggestions(cmd *cobra.Command, typed string) []string {
-	if cmd.SuggestionsMinimumDistance <= 0 {
-		cmd.SuggestionsMinimumDistance = 2 // cobra's own default
-	}
+	cmd.SuggestionsMinimumDistance = 2 // cobra's default, which only its own check sets
 	return cmd.SuggestionsFor(typed)
 }
 
@@ -195,8 +194,6 @@ func (g *global) findsSocket() bool {
 func (g *global) reach(ctx context.Context, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	pause := time.NewTicker(dialInterval)
-	defer pause.Stop()
 	var obstacle error
 	for {
 		if g.findsSocket() {
@@ -210,9 +207,7 @@ func (g *global) reach(ctx context.Context, timeout time.Duration) error {
 		if n, ok := errors.AsType[net.Error](met); obstacle == nil || !ok || !n.Timeout() {
 			obstacle = met
 		}
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
+		if !sleep.For(ctx, dialInterval) {
 			if by, ok := errors.AsType[interruptedBy](context.Cause(ctx)); ok {
 				return g.explain(fmt.Errorf("%w while waiting for the agent: %w", by, obstacle))
 			}

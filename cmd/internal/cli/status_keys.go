@@ -69,10 +69,8 @@ func onKnownAgents(s raftlock.Status) string {
 
 // betweenHosts reports whether the agents talk over a network.
 func betweenHosts(nodes []raftlock.Node) bool {
-	for _, n := range nodes {
-		if at, err := netip.ParseAddrPort(n.Address); err == nil && !at.Addr().IsLoopback() {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(nodes, func(n raftlock.Node) bool {
+		at, err := netip.ParseAddrPort(n.Address)
+		return err == nil && !at.Addr().IsLoopback()
+	})
 }

@@ -86,8 +86,7 @@ func (g *global) top(cmd *cobra.Command, o *overview, out *os.File) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			var by interruptedBy
-			if errors.As(context.Cause(ctx), &by) {
+			if by, ok := errors.AsType[interruptedBy](context.Cause(ctx)); ok {
 				return exit(exitcode.Signal+int(by.signal), nil)
 			}
 			return nil

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/sleep"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -48,18 +49,13 @@ type timedChange struct {
 
 // ask polls the agent until ctx ends.
 func (o *overview) ask(ctx context.Context, c *raftlock.Client) {
-	pause := time.NewTicker(pollInterval)
-	defer pause.Stop()
 	for ctx.Err() == nil {
 		for _, question := range []func(context.Context, *raftlock.Client) error{o.askStatus, o.askLocks} {
 			asking, cancel := context.WithTimeout(ctx, topTimeout)
 			_ = question(asking, c) // the frame shows the error
 			cancel()
 		}
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-		}
+		sleep.For(ctx, pollInterval)
 	}
 }
 

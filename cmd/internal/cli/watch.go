@@ -80,8 +80,7 @@ func (g *global) watch(cmd *cobra.Command, f raftlock.WatchFilter) error {
 			return g.explain(err)
 		}
 	}
-	var by interruptedBy
-	if errors.As(context.Cause(ctx), &by) { // only a signal ends the watch without an error
+	if by, ok := errors.AsType[interruptedBy](context.Cause(ctx)); ok { // only a signal ends the watch without an error
 		return exit(exitcode.Signal+int(by.signal), nil)
 	}
 	return nil

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/raftlock/raftlock/internal/sleep"
 )
 
 // witnessName is the process name of the helper that detects signals sent to the whole process
@@ -69,10 +71,7 @@ func (w *witness) read(line *os.File) {
 
 func (w *witness) note(s syscall.Signal) {
 	if s == roundTrip {
-		select {
-		case w.answers <- struct{}{}:
-		default:
-		}
+		sleep.Wake(w.answers)
 		return
 	}
 	w.mu.Lock()

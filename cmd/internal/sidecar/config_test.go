@@ -89,7 +89,7 @@ func TestCheckJudgesAsAStartDoes(t *testing.T) {
 	if code, out, errs := try(nil, "", "config", "check", "--dev", "--dev-dir", dir); code != 0 || out != "no file was read; flags and variables: ok\n" {
 		t.Errorf("%d, %q, %q", code, out, errs)
 	}
-	if _, err := readBounded(dir); err == nil {
+	if _, err := os.Stat(dir); err == nil {
 		t.Error("the directory was made")
 	}
 	if code, _, errs := try(nil, "", "config", "frob"); code != 64 || !strings.Contains(errs, "frob") {

@@ -76,8 +76,7 @@ func (f *flags) devDirectory() (string, error) {
 // directory (as after "make run") gets its full path, since it may not be in PATH.
 func raftlockPath() string {
 	if exe, err := os.Executable(); err == nil {
-		beside := filepath.Join(filepath.Dir(exe), "raftlock")
-		if _, err := os.Stat(beside); err == nil {
+		if beside := filepath.Join(filepath.Dir(exe), "raftlock"); pathExists(beside) {
 			return shell.Quote(beside)
 		}
 	}

@@ -186,7 +186,7 @@ func TestWhichFileIsRead(t *testing.T) {
 		{"another one for --dev", "", standard, []string{"--dev", "--dev-dir", "x", "--config", other}, 0, "other", ""},
 		{"one that is not there", "", standard, []string{"--config", absent}, 64, "", absent},
 		{"a directory", "", standard, []string{"--config", t.TempDir()}, 64, "", "not a regular file"},
-		{"one that is too long", "", standard, []string{"--config", written(t, strings.Repeat("#", fileBytesMax+1))}, 64, "", "at most 1048576"},
+		{"one that is too long", "", standard, []string{"--config", written(t, strings.Repeat("#", 1<<20+1))}, 64, "", "larger than 1 MiB"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			code, out, errs := try(map[string]string{"RAFTLOCK_CONFIG": c.variable}, c.standard, append([]string{"config", "show"}, c.args...)...)
@@ -205,7 +205,7 @@ func FuzzFile(f *testing.F) {
 		flags := newFlags()
 		s := pflag.NewFlagSet("test", pflag.ContinueOnError)
 		flags.register(s)
-		_ = setFromFile(s, "x", text, flags.origins) // only a panic would be an error here
+		_ = setFromFile(s, "x", string(text), flags.origins) // only a panic would be an error here
 	})
 }
 

@@ -56,7 +56,7 @@ func TestMetricsLocksMistakes(t *testing.T) {
 			}
 		}
 	}
-	if code, _, errs := try(nil, "", "config", "check", "--expect", "1", "--metrics-locks", "a=^jobs/.*"); code != 0 || !strings.Contains(errs, "the only wildcards are") {
+	if code, _, errs := try(nil, "", "config", "check", "--expect", "1", "--metrics-locks", "a=^jobs/.*"); code != 0 || !strings.Contains(errs, "is taken literally") {
 		t.Errorf("a regular expression: status %d, %s", code, errs)
 	}
 }

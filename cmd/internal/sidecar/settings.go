@@ -154,7 +154,7 @@ func unknownVariables(s *pflag.FlagSet, env map[string]string) (remarks []string
 
 // takenLiterally matches the placeholders of shells and templates, and characters that are rare in a value
 // unless they were meant as a separator, a comment or a quotation mark.
-var takenLiterally = regexp.MustCompile(`[$%{}<>()|;#"'“”‘’，；、` + "`" + `]|@\w+@|__[A-Z_]+__|\s/|,$|^[^\[]*\]|\[[^\]]*$`)
+var takenLiterally = regexp.MustCompile(`[$^%{}<>()|;#"'“”‘’，；、` + "`" + `]|@\w+@|__[A-Z_]+__|\s/|,$|^[^\[]*\]|\[[^\]]*$`)
 
 // warnOfLiterals adds a warning for each setting that was probably not meant literally. Running clusters
 // may have such names and zones, so they are neither refused nor changed.

@@ -38,9 +38,8 @@ func (in installation) whatToDo(err error) string {
 	} else if storage.Marked(err) {
 		path = in.dataDir
 	}
-	var network *net.OpError
-	switch {
-	case errors.As(err, &network) && strings.HasPrefix(network.Net, "tcp") && errors.Is(err, fs.ErrPermission):
+	switch network, ok := errors.AsType[*net.OpError](err); {
+	case ok && strings.HasPrefix(network.Net, "tcp") && errors.Is(err, fs.ErrPermission):
 		return "\nports below 1024 need root or CAP_NET_BIND_SERVICE. SELinux, AppArmor or the unit's SocketBindDeny= can forbid any port"
 	case in.systemd && (errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)) && in.isAboutSocket(err, path):
 		return "\nsystemd has not passed this socket to the agent. After a change of a socket's unit, run: " +
