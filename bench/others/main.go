@@ -17,6 +17,9 @@ func main() {
 }
 
 func run(args []string, in io.Reader, out io.Writer) error {
+	if len(args) == 2 && args[0] == "feature" {
+		return measureFeature(args[1], out)
+	}
 	if slices.Contains(args, "redlock") {
 		return load.Serve(in, out, redlockProgram)
 	}

@@ -44,6 +44,10 @@ type options struct {
 	before     string
 	programs   string
 	dir        string
+	features   []string
+	seed       uint64
+	tree       string
+	beforeTree string
 }
 
 // timerSlack is by how much the kernel may delay timers. Agents set it for themselves, because Go programs that wait for a
@@ -113,16 +117,25 @@ func parse(args []string, complaints io.Writer) (options, error) {
 	f.StringVar(&opt.before, "before", "", "another agent executable to compare with, such as an earlier version")
 	f.StringVar(&opt.programs, "programs", "", "directory that keeps etcd and bench/others, so that they are built faster (default: a temporary one)")
 	f.StringVar(&opt.dir, "dir", "", "directory for data, on a real disk (default: a temporary one)")
+	chosenFeatures := f.String("features", "", "measure only what these features cost at two sizes: all, or some of "+join(featureNames()))
+	f.Uint64Var(&opt.seed, "seed", 1, "for -features: the seed of the locks' names")
+	f.StringVar(&opt.tree, "tree", ".", "for -features: a clone after make python-venv node-driver java-driver, for those clients")
+	f.StringVar(&opt.beforeTree, "before-tree", "", "the same for -before, whose CLI is the raftlock in its directory (default: -tree)")
 	if err := f.Parse(args); err != nil {
 		return opt, err
 	}
-	var errs [5]error
+	var errs [6]error
 	opt.clients, errs[0] = numbers("clients", *clients)
 	opt.contenders, errs[1] = numbers("contenders", *contenders)
 	opt.parts, errs[2] = choose("measure", *chosen, parts)
 	opt.places, errs[3] = choose("at", *places, allPlaces)
 	if *beside != "none" {
 		opt.beside, errs[4] = choose("beside", *beside, besides)
+	}
+	if *chosenFeatures == "all" {
+		opt.features = featureNames()
+	} else if *chosenFeatures != "" {
+		opt.features, errs[5] = choose("features", *chosenFeatures, featureNames())
 	}
 	err := errors.Join(append(errs[:], opt.validate(f.Args()))...)
 	if err != nil {
@@ -175,6 +188,8 @@ func (o *options) validate(rest []string) error {
 		return errors.New("-main-region needs -rtt, the round-trip time between the regions, like 30ms")
 	case o.overload != "" && o.compares(besideRedlock):
 		return errors.New("-overload limits the leader's CPU time, and Redlock has no leader: leave it out of -beside")
+	case o.features != nil && (o.rtt > 0 || o.overload != "" || o.keys || o.compares(besideRedlock)):
+		return errors.New("-features measures one server: leave out -rtt, -overload, -keys and redlock")
 	case o.voters != 3 && o.voters != 5:
 		return fmt.Errorf("-voters must be 3 or 5, got %d", o.voters)
 	case o.share < 1:
@@ -195,7 +210,7 @@ func run(ctx context.Context, opt options, out io.Writer) (err error) {
 		return fmt.Errorf("make a directory for data: %w", err)
 	}
 	defer func() {
-		if logs, _ := filepath.Glob(filepath.Join(dir, "*.log")); err != nil && ctx.Err() == nil && len(logs) > 0 {
+		if logs, _ := filepath.Glob(filepath.Join(dir, "*.log")); err != nil && ctx.Err() == nil && (len(logs) > 0 || opt.features != nil) {
 			err = fmt.Errorf("%w (what the processes logged is in %s)", err, dir)
 			return
 		}
@@ -204,6 +219,9 @@ func run(ctx context.Context, opt options, out io.Writer) (err error) {
 	programs, err := build(ctx, opt, dir)
 	if err != nil {
 		return err
+	}
+	if opt.features != nil {
+		return measureFeatures(ctx, opt, programs, dir, out)
 	}
 	if opt.rtt > 0 { // after the build, which may download modules
 		stop, failed := delayLoopback(opt.rtt)

@@ -1,0 +1,50 @@
+import com.github.raftlock.Client;
+import com.github.raftlock.Lock;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Scanner;
+import java.util.concurrent.Executors;
+
+/** The Java program of bench/speed. clients.go says what it does. */
+public class Bench {
+  static final List<Lock> held = new ArrayList<>();
+
+  static Void lock(Client client, int times) throws InterruptedException {
+    for (int i = 0; i < times; i++) {
+      client.lock("java").close();
+    }
+    return null;
+  }
+
+  static void lead(Client client) {
+    Thread caller = Thread.currentThread();
+    for (int i = 0; i < 20; i++) {
+      try {
+        client.lead("election", term -> caller.interrupt());
+      } catch (InterruptedException expected) {
+        // This ends the election.
+      }
+    }
+  }
+
+  public static void main(String[] args) throws Exception {
+    Client client = new Client();
+    Client other = new Client();
+    for (int i = 0; i < Integer.parseInt(args[0]); i++) {
+      held.add(client.lock("held/" + i));
+    }
+    var pool = Executors.newSingleThreadExecutor();
+    for (Scanner lines = new Scanner(System.in); lines.hasNextLine(); System.out.println()) {
+      switch (lines.nextLine()) {
+        case "lock" -> lock(client, 20);
+        case "wait" -> {
+          var second = pool.submit(() -> lock(other, 10));
+          lock(client, 10);
+          second.get();
+        }
+        default -> lead(client);
+      }
+    }
+    System.exit(0);
+  }
+}
