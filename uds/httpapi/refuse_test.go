@@ -51,7 +51,7 @@ func TestBadBodies(t *testing.T) {
 		{"control characters", "acquire", `{"key":"a\nb","owner":"o","ttl":"30s"}`, 400, `key: must not contain control characters, but has U+000A`},
 		{"ttl a number", "acquire", `{"key":"k","owner":"o","ttl":30}`, 400, `ttl: "30" has no unit: write 30s for seconds, or 30ms for milliseconds. It must be a string with a unit, such as "30s"`},
 		{"ttl without a unit", "acquire", `{"key":"k","owner":"o","ttl":"30"}`, 400, `ttl: "30" has no unit`},
-		{"ttl empty", "acquire", `{"key":"k","owner":"o","ttl":""}`, 400, `ttl: "" is empty`},
+		{"ttl empty", "acquire", `{"key":"k","owner":"o","ttl":""}`, 400, `ttl: "" is not a length of time`},
 		{"ttl null", "acquire", `{"key":"k","owner":"o","ttl":null}`, 400, "ttl: "},
 		{"ttl an object", "acquire", `{"key":"k","owner":"o","ttl":{"seconds":30}}`, 400, `It must be a string with a unit, such as "30s"`},
 		{"ttl of a clock", "acquire", `{"key":"k","owner":"o","ttl":"00:00:30"}`, 400, "ttl: "},
