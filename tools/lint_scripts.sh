@@ -9,7 +9,7 @@ readonly exempt=(
 	.ci/as-user deploy/release/{lifecycle,preremove}.sh deploy/release/npm/raftlock
 	tests/docker/{golang,host}.sh tests/kubernetes/cluster.sh
 	tools/{host,runtimes,steps,test}.sh
-	tests/contract/testdata/waiter.mjs uds/httpapi/page/locks.js
+	tests/contract/testdata/waiter.mjs
 )
 
 files() { git -c safe.directory="$PWD" ls-files -z --cached --others --exclude-standard -- "$@" "${exempt[@]/#/:!}"; }

@@ -40,6 +40,9 @@ func (busy) Status(context.Context, *api.StatusRequest) (*api.StatusResponse, er
 
 func (busy) List(_ context.Context, q *api.ListRequest) (*api.ListResponse, error) {
 	if !q.Contested {
+		if q.After != evil { // a search must begin at the lock whose user it lacks, not read all locks
+			return &api.ListResponse{}, nil
+		}
 		return &api.ListResponse{Locks: []*api.LockInfo{{Name: plainLock, Held: true, Holder: &api.Holder{Owner: "dia", Token: 1, User: "uid:77@n1"}}}}, nil
 	}
 	return &api.ListResponse{Locks: []*api.LockInfo{{
@@ -241,7 +244,7 @@ func TestPageGoesOnAfterAnOutage(t *testing.T) {
 	p.Sees("#locks-title", "Locks that are held: 2")
 }
 
-// freezing is an API that answers nothing after some time, as if its process had been stopped.
+// freezing is an API that stops answering when a search begins, as if its process had been stopped.
 type freezing struct {
 	busy
 	frozen *atomic.Bool
@@ -254,14 +257,26 @@ func (f freezing) Status(ctx context.Context, q *api.StatusRequest) (*api.Status
 	return f.busy.Status(ctx, q)
 }
 
-// A person must not go on reading that all is well.
+func (f freezing) List(ctx context.Context, q *api.ListRequest) (*api.ListResponse, error) {
+	if q.Contested && q.Limit == 0 { // a search reads all queues
+		f.frozen.Store(true)
+		<-ctx.Done()
+	}
+	return f.busy.List(ctx, q)
+}
+
+// A person must not go on reading that all is well, even if the agent stops in the middle of a search.
 func TestPageTellsThatTheAgentIsSilent(t *testing.T) {
 	browser.Needed(t)
 	f := freezing{frozen: new(atomic.Bool)}
 	p := openPage(t, f)
 	p.Sees("#detail", "Locks work.")
-	p.Read(`{ const wait = AbortSignal.timeout.bind(AbortSignal); AbortSignal.timeout = () => wait(500); }`, new(any))
-	f.frozen.Store(true)
+	p.Sees("#waits", "ben on n1")
+	p.Read(`{
+		const wait = AbortSignal.timeout.bind(AbortSignal);
+		AbortSignal.timeout = (ms) => wait(ms <= 5000 ? 500 : 1e6); // only a short timeout may decide
+		document.getElementById("search").value = "cho";
+	}`, new(any))
 	p.Sees("h1", "This agent does not answer.")
 	p.Sees("#trouble", "The grey parts are from")
 	p.Until(`document.title.startsWith("This agent does not answer.") && getComputedStyle(document.querySelector(".left")).opacity < 1`)

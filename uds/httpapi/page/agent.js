@@ -7,6 +7,7 @@ import { watchLocks, lookUp, dayOrTime } from './locks.js';
 import { who, waiting } from './holds.js';
 
 const askEvery = 2000; // milliseconds
+const statePatience = 5000; // milliseconds; the agent waits for its peers for less than 2 s
 const agentsMax = 12;
 
 // ---- agents ----
@@ -54,7 +55,7 @@ function drawHeadline(health, headline, detail) {
 }
 
 async function drawCluster() {
-  const state = await ask('page/cluster').catch((error) => {
+  const state = await ask('page/cluster', statePatience).catch((error) => {
     if (error instanceof Silence) drawHeadline('down', error.message, 'Look at another one, or at its log.');
     else drawHeadline('down', 'This agent does not tell its state.', error.message);
     document.body.classList.add('old-cluster');
@@ -116,20 +117,22 @@ async function drawWaits() {
 // ---- everything ----
 
 let read = null; // when the locks were last read
+const failures = new Map(); // part of the page -> why it is old
 
 async function drawLocks() {
   await drawWaits();
   read = new Date();
-  await lookUp();
 }
 
+// Draws a part again and again. Each part has its own pace, so a slow one does not hold up the headline.
 // A hidden tab shows only its title, so it does not read the locks.
-async function drawAll() {
-  const failed = (await Promise.allSettled([drawCluster(), document.hidden || drawLocks()])).find((one) => one.reason);
-  document.body.classList.toggle('old-locks', Boolean(failed));
-  trouble(failed ? `${read ? `The grey parts are from ${dayOrTime(read)}.` : 'The locks cannot be read.'} ${failed.reason.message}` : '');
-  setTimeout(drawAll, askEvery);
+async function repeat(draw) {
+  if (draw === drawCluster || !document.hidden) await draw().then(() => failures.delete(draw), (error) => failures.set(draw, error));
+  const [failure] = failures.values();
+  document.body.classList.toggle('old-locks', Boolean(failure));
+  trouble(failure ? `${read ? `The grey parts are from ${dayOrTime(read)}.` : 'The locks cannot be read.'} ${failure.message}` : '');
+  setTimeout(repeat, askEvery, draw);
 }
 
 watchLocks();
-drawAll();
+[drawCluster, drawLocks, lookUp].forEach(repeat);

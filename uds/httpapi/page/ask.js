@@ -1,11 +1,10 @@
 // Reads from the agent.
 
-const patience = 15000; // milliseconds; the agent itself gives up after 10 s
-
 // The agent has not answered at all, or something else has answered in its place.
 export class Silence extends Error {}
 
-export async function ask(path) {
+// patience is in milliseconds. The agent itself gives up a read of locks after 10 s.
+export async function ask(path, patience = 15000) {
   const body = await fetch(path, { signal: AbortSignal.timeout(patience) }).then((answer) => answer.json()).catch(() => null);
   if (!body) throw new Silence('This agent does not answer.');
   if (body.error) throw new Error(body.error.message.replace(/^./, (first) => first.toUpperCase()));
@@ -13,7 +12,7 @@ export async function ask(path) {
 }
 
 // Yields the locks of all pages of a list.
-export async function* list(query = {}) {
+async function* list(query) {
   let after = {};
   while (after) {
     const { locks, next } = await ask(`locks?${new URLSearchParams({ ...query, ...after })}`);

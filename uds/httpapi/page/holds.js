@@ -83,10 +83,15 @@ export class Holds {
     }
   }
 
-  // Reports whether the user of a hold is still unknown. Changes do not name the user of a hold
-  // without a session.
-  lacksUsers() {
-    return [...this.locks.values()].some((holds) => [...holds.values()].some((hold) => !hold.agent && !hold.user && !hold.kept));
+  // Reports whether the user of one of a lock's holds is still unknown. Changes do not name the user
+  // of a hold without a session.
+  lacksUser(name) {
+    return [...(this.locks.get(name)?.values() ?? [])].some((hold) => !hold.agent && !hold.user && !hold.kept);
+  }
+
+  // Returns the names of the locks, sorted.
+  names() {
+    return [...this.locks.keys()].sort();
   }
 
   // Returns the waiters of a lock that the text finds.
@@ -97,7 +102,7 @@ export class Holds {
   // Returns the holds whose lock, holder, agent or waiters contain the text, sorted by lock.
   find(text) {
     const out = [];
-    for (const name of [...this.locks.keys()].sort()) {
+    for (const name of this.names()) {
       const all = !text || has(text, name) || this.waiters(name, text).length > 0;
       for (const hold of this.locks.get(name).values()) {
         if (all || has(text, who(hold), hold.agent)) out.push(hold);

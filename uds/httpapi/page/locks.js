@@ -1,7 +1,7 @@
 // Shows the locks and their changes, as they happen.
 
 import { $, make, write, short, clock, listen } from './dom.js';
-import { list, askQueues } from './ask.js';
+import { ask, askQueues } from './ask.js';
 import { Holds, who, waiting } from './holds.js';
 
 const rowHeight = 34; // the least, as in agent.css
@@ -32,13 +32,26 @@ export async function lookUp() {
     return;
   }
   holds.queues = await askQueues();
-  if (holds.lacksUsers()) {
-    for await (const lock of list()) {
+  drawSoon(); // the users can take much longer
+  await askUsers();
+  lookedUp = Boolean(sought());
+  drawSoon();
+}
+
+// Reads only those pages of the list that begin with a lock whose user is unknown. So a search that
+// stays open does not read all locks again for each new one.
+async function askUsers() {
+  const names = holds.names();
+  const read = new Set();
+  for (const [i, name] of names.entries()) {
+    if (!sought()) return;
+    if (read.has(name) || !holds.lacksUser(name)) continue;
+    const { locks } = await ask(i ? `locks?after=${encodeURIComponent(names[i - 1])}` : 'locks');
+    for (const lock of locks) {
+      read.add(lock.key);
       for (const holder of lock.holders ?? [lock]) holds.describe(lock.key, holder, null);
     }
   }
-  lookedUp = true;
-  drawSoon();
 }
 
 function draw() {
@@ -155,7 +168,8 @@ let reach = null; // the list has all changes after this time, unless it is full
 // Replaces the list with the history up to an event, and what has happened since. Without a history,
 // the list stays as it is.
 async function askHistory(id) {
-  const later = (live = []);
+  live = [];
+  const later = live;
   reach = null;
   const past = await fetch(`page/history?up_to=${id}`).then((answer) => answer.json()).catch(() => null);
   if (!past?.changes || later !== live || later.length >= eventsMax) return;
