@@ -22,8 +22,8 @@ type agentOptions struct {
 	prefix string
 	// host returns where the agent with this number runs.
 	host func(i int) agentHost
-	// flags are given to every agent.
-	flags []string
+	// flags and env are given to every agent.
+	flags, env []string
 }
 
 // agentHost has what differs between the agents of a cluster.
@@ -70,7 +70,7 @@ func startAgent(c *children, o agentOptions, i int) (*server, error) {
 		name, role = o.prefix+"forwarder", "forwarder"
 	}
 	socket, host := filepath.Join(c.dir, name+".sock"), o.host(i)
-	p, err := c.start(name, startOptions{path: o.sidecar, namespace: host.namespace, args: slices.Concat([]string{
+	p, err := c.start(name, startOptions{path: o.sidecar, namespace: host.namespace, env: o.env, args: slices.Concat([]string{
 		"--name", name, "--role", role, "--expect", fmt.Sprint(o.voters), "--initial", initial(o.prefix, o.voters), "--join-only=false",
 		"--data-dir", filepath.Join(c.dir, name),
 		"--socket", socket, "--admin-socket", adminSocket(socket),

@@ -53,7 +53,11 @@ type application struct {
 }
 
 func openApplication(ctx context.Context, sockets []string, n int) (load.Application, error) {
-	c, err := raftlock.NewClient(raftlock.WithSocket(sockets[n%len(sockets)]))
+	return connect(ctx, raftlock.WithSocket(sockets[n%len(sockets)]))
+}
+
+func connect(ctx context.Context, opts ...raftlock.Option) (*application, error) {
+	c, err := raftlock.NewClient(opts...)
 	if err != nil {
 		return nil, err
 	}

@@ -2,110 +2,93 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
-	"embed"
 	"encoding/json"
 	"fmt"
-	"os"
-	"path/filepath"
+	"net"
+	"net/http"
+	"net/url"
 	"strconv"
+	"strings"
 
 	"github.com/raftlock/raftlock/bench/load"
-	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// scripts has a program for each language. It holds as many locks as its last argument says. Then it reads lines: for "lock"
-// it takes and releases a lock 20 times, for "wait" two clients take a lock in turns, 10 times each, and for "lead" it
-// begins and ends 20 terms. It answers each line with an empty one.
+const (
+	scriptBatch = 20
+	// compilerWarmUp is how many batches Node.js and Java run before each measurement, so that most of their code is compiled.
+	compilerWarmUp = 50
+)
+
+// script measures the program of another language. Before each measurement, it runs warmUp batches.
 //
-//go:embed clients
-var scripts embed.FS
-
-const scriptBatch = 20
-
-// script measures a program from scripts. First it lets the program take warmUp locks, for its compiler.
-func (t *trial) script(name string, warmUp int, o startOptions) {
-	text, err := scripts.ReadFile("clients/" + name)
-	if !t.OK(err) || !t.OK(os.WriteFile(t.path(name), text, 0o600)) || !t.voter() {
-		return
+// The program holds as many locks as its last argument says. Then it reads lines: for "lock" it takes and releases a lock
+// 20 times, for "wait" two clients contend for a lock, 10 times each, and for "lead" it begins and ends 20 terms.
+// It answers each line with an empty one.
+func script(warmUp int, path string, args ...string) func(*trial) {
+	return func(t *trial) {
+		if t.agent(nil) {
+			t.driveScript(warmUp, startOptions{path: path, args: append(args, strconv.Itoa(t.Size)), env: []string{"RAFTLOCK_SOCKET=" + t.Server}, connected: true})
+		}
 	}
-	o.args, o.env, o.connected = append(o.args, t.path(name), strconv.Itoa(t.size)), append(o.env, "RAFTLOCK_SOCKET="+t.socket), true
-	p, err := t.all.start(name, o)
+}
+
+func (t *trial) driveScript(warmUp int, o startOptions) {
+	p, err := t.all.start("client", o)
 	if !t.OK(err) {
 		return
 	}
-	defer context.AfterFunc(t.ctx, func() { _ = p.cmd.Process.Kill() })()
+	defer context.AfterFunc(t.Ctx, func() { _ = p.cmd.Process.Kill() })()
 	t.Client = p.cmd.Process.Pid
 	answers := bufio.NewReader(p.stdout)
-	for _, row := range [][2]string{{"lock", load.CostLock}, {"wait", load.CostHandOff}, {"lead", load.CostTerm}} {
+	for _, row := range [][2]string{{"lock", "lock and release"}, {"wait", "lock among 2 contenders"}, {"lead", "term of a leader"}} {
 		batch := func() (err error) {
 			if _, err = fmt.Fprintln(p.stdin, row[0]); err == nil {
 				_, err = answers.ReadString('\n')
 			}
 			return err
 		}
-		t.OK(load.Times(warmUp/scriptBatch, batch))
+		t.OK(load.Times(warmUp, batch))
 		t.Repeat(row[1], scriptBatch, batch)
 	}
-}
-
-func pythonClient(t *trial, style string) {
-	t.script("client.py", scriptBatch, startOptions{
-		path: filepath.Join(t.tree, ".bin/python/bin/python"), args: []string{"-B"},
-		env: []string{"PYTHONPATH=" + filepath.Join(t.tree, "sdk/python/src"), "STYLE=" + style},
-	})
-}
-
-func nodeClient(t *trial) {
-	t.script("client.mjs", 200, startOptions{path: "node", env: []string{"SDK=" + filepath.Join(t.tree, "sdk/node/dist/index.js")}})
-}
-
-func javaClient(t *trial) {
-	t.script("Bench.java", 200, startOptions{path: "java", args: []string{"-XX:-UsePerfData", "-cp", filepath.Join(t.tree, "sdk/java/target/classes")}})
-}
-
-func goClient(t *trial) {
-	if !t.voter() || !t.OK(t.fill()) {
-		return
+	if held, err := t.App.List(t.Ctx, "held/"); t.OK(err) && held != t.Size {
+		t.OK(fmt.Errorf("the program holds %d locks, want %d", held, t.Size))
 	}
-	c, s := t.connect()
-	t.Repeat(load.CostLock, 1, t.lock)
-	t.Repeat(load.CostHandOff, scriptBatch, func() error {
-		return load.Each(2, func(i int) error {
-			session := []*raftlock.Session{t.session, s}[i]
-			return load.Times(scriptBatch/2, func() error { return waitTurn(t.ctx, c, session, func() {}) })
-		})
-	})
-	t.Repeat(load.CostTerm, 1, func() error { return leadTurn(t.ctx, t.client, t.session, func() {}) })
 }
 
+// jsonClient measures JSON over HTTP, beside the held locks.
 func jsonClient(t *trial) {
-	if !t.voter() || !t.OK(t.fill()) {
-		return
+	web := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", t.Server)
+	}}}
+	defer web.CloseIdleConnections()
+	post := func(path, body string) ([]byte, error) {
+		return load.Body(web.Post("http://localhost/locks/"+path, "application/json", strings.NewReader(body)))
 	}
-	web := t.web()
-	lock := func(wait string) error {
+	lock := func() error {
 		var answer struct{ Lock struct{ Version uint64 } }
-		text, err := web("/locks/acquire", `{"key":"json","ttl":"30s"`+wait+`}`)
-		if err == nil {
-			err = json.Unmarshal(text, &answer)
-		}
-		if err == nil {
-			_, err = web("/locks/release", fmt.Sprintf(`{"key":"json","version":%d}`, answer.Lock.Version))
+		text, err := post("acquire", `{"key":"json","ttl":"30s","wait":"1m"}`)
+		if err = cmp.Or(err, json.Unmarshal(text, &answer)); err == nil {
+			_, err = post("release", fmt.Sprintf(`{"key":"json","version":%d}`, answer.Lock.Version))
 		}
 		return err
 	}
-	t.Repeat(load.CostLock, 1, func() error { return lock("") })
-	t.Repeat(load.CostHandOff, scriptBatch, func() error {
-		return load.Each(2, func(int) error { return load.Times(scriptBatch/2, func() error { return lock(`,"wait":"1m"`) }) })
+	t.Repeat("JSON's lock and release", 1, lock)
+	t.Repeat("JSON's lock among 2 contenders", scriptBatch, func() error {
+		return load.Each(2, func(int) error { return load.Times(scriptBatch/2, lock) })
 	})
-}
-
-// cliClient measures "raftlock run", which is also the CLI's election.
-func cliClient(t *trial) {
-	if t.voter() && t.OK(t.fill()) {
-		run := []string{t.cli, "run", "--socket", t.socket, "x", "--", "true"}
-		t.RepeatCommands(load.CostLock, 1, func() error { return t.Run(t.ctx, run) })
-		t.RepeatCommands(load.CostHandOff, 4, func() error { return t.Run(t.ctx, run, run, run, run) })
-	}
+	t.Listing("JSON's list, for each lock", t.Size, t.Size, func() (n int, err error) {
+		for after := ""; ; {
+			var page struct {
+				Locks []struct{}
+				Next  string
+			}
+			text, err := load.Body(web.Get("http://localhost/locks?after=" + url.QueryEscape(after)))
+			err = cmp.Or(err, json.Unmarshal(text, &page))
+			if n, after = n+len(page.Locks), page.Next; err != nil || after == "" {
+				return n, err
+			}
+		}
+	})
 }

@@ -41,10 +41,11 @@
 // With -keys, agents with a key file are compared with agents in plaintext. All clients use the forwarder, so that every
 // request crosses the network.
 //
-// With -features, each feature is measured at two sizes, each time with a new cluster of one voter, or one server of etcd.
-// features.go lists them. The agents have no limits on requests, and sessions have a TTL of an hour. Work is repeated until
-// it has used a twentieth of -duration in CPU time. The figures are CPU time, and resident memory that is not from a file.
-// A command's figures include its start, and those of Node.js and Java some of their compilers' work.
+// With -features, each size of each feature in features.go gets a new cluster of one voter, or one server of etcd. The
+// figures are CPU time, and resident memory that is not from a file. A measurement begins and ends with the processes at
+// rest, and repeats its work for a thirtieth of -duration in CPU time. So it mostly misses rare costs, such as Raft's
+// snapshots. The agents have no limits on requests, and sessions in Go have a TTL of an hour. A command's figures include
+// its start, and those of Node.js and Java some of their compilers' work.
 //
 // All processes share this machine's CPUs and its disk. If the leader changes during a measurement that is not about
 // this, the program prints a note and measures again.

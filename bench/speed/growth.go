@@ -3,48 +3,34 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"math"
-	"os/exec"
-	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/raftlock/raftlock/bench/load"
 )
 
-const (
-	growthFactor = 100
-	// Work is repeated until it has used -duration/budgetShare of CPU time.
-	budgetShare = 20
-)
-
-// These are the systems whose features are measured, with besideEtcd.
-const (
-	systemNow    = "RaftLock"
-	systemBefore = "before"
-)
-
 // costKey says what a cost belongs to.
 type costKey struct {
-	feature      *feature
-	what, system string
-	large        bool
+	what string
+	size int
+	etcd bool
 }
 
-// itemCost is the CPU time for one item in microseconds, and the memory.
-type itemCost struct{ servers, client, serversMB, clientMB float64 }
+// costs has the measurements of one feature, in the order of the rounds.
+type costs map[costKey][]load.Cost
 
-// costs has one value for each round.
-type costs struct {
-	rounds map[costKey][]itemCost
-	rows   []costKey // without system and size
+// rankedRow is a row of a table that begins with its worst ratio.
+type rankedRow struct {
+	ratio float64
+	cells []string
 }
+
+// rankings has the rows of the tables that -features prints.
+type rankings struct{ beside, growth, etcd []rankedRow }
 
 func featureNames() (names []string) {
 	for _, f := range features {
@@ -55,186 +41,127 @@ func featureNames() (names []string) {
 
 // measureFeatures measures the chosen features and prints the tables. A feature that fails does not stop the others.
 func measureFeatures(ctx context.Context, opt options, p programs, dir string, out io.Writer) (err error) {
-	all := costs{rounds: make(map[costKey][]itemCost)}
-	for i := range features {
-		f := &features[i]
-		if !slices.Contains(opt.features, f.name) {
+	var tables rankings
+	for _, f := range features {
+		if !slices.Contains(opt.features, f.name) || ctx.Err() != nil {
 			continue
 		}
-		systems := []string{systemNow}
-		if opt.before != "" {
-			systems = append(systems, systemBefore)
-		}
-		if f.etcd && opt.compares(besideEtcd) {
-			systems = append(systems, besideEtcd)
-		}
 		_, _ = fmt.Fprintf(out, "%s ", f.name)
-		var failed error
-		for round := 0; round < opt.rounds && failed == nil && ctx.Err() == nil; round++ {
-			for _, system := range systems {
-				failed = errors.Join(failed, all.measure(ctx, opt, p, dir, costKey{feature: f, system: system, large: true}))
-				if f.unit != "" {
-					failed = errors.Join(failed, all.measure(ctx, opt, p, dir, costKey{feature: f, system: system}))
-				}
-			}
-			slices.Reverse(systems)
+		c, failed := f.measureRounds(ctx, opt, p, dir)
+		if err = errors.Join(err, failed); failed == nil {
+			tables.add(f, c)
 		}
-		err = errors.Join(err, failed)
 	}
-	_, _ = fmt.Fprint(out, "\n\n")
-	all.print(out)
+	printRanked(out, "\n\nCPU time for an unrelated lock and its release in us, and memory, as servers + client. The ratio is the servers' time beside the feature, divided by alone.", tables.beside,
+		"feature", "alone", "beside", "MB")
+	printRanked(out, "CPU time for one item in us, and memory, as servers + client. The ratio is the worse of the two: the large size, divided by the smaller.", tables.growth,
+		"item", "large size", "smaller", "at smaller", "at large", "MB at smaller", "MB at large")
+	printRanked(out, "CPU time for one item in us, and memory, as server + client. The ratio is the agent's time, divided by that of etcd's server.", tables.etcd,
+		"item", "size", "RaftLock", "etcd", "MB", "etcd's MB")
 	return cmp.Or(ctx.Err(), err)
 }
 
-// measure runs one trial.
-func (c *costs) measure(ctx context.Context, opt options, p programs, dir string, k costKey) error {
-	size := k.feature.usual
-	if k.large {
-		size *= growthFactor
-	}
-	if k.system == systemBefore {
-		p.sidecar, p.cli, p.tree = opt.before, filepath.Join(filepath.Dir(opt.before), "raftlock"), cmp.Or(opt.beforeTree, p.tree)
-	}
-	debug.FreeOSMemory() // this process is the Go client
-	t := newTrial(ctx, opt, p, dir, size)
-	if k.system == besideEtcd {
-		t.etcdFeature(k.feature.name)
-	} else {
-		if k.large {
-			t.control = newTrial(ctx, opt, p, dir, 0)
-		}
-		k.feature.measure(t)
-	}
-	if t.close(); t.Err != nil {
-		return fmt.Errorf("%s of %s at size %d: %w (the logs are in %s)", k.feature.name, k.system, size, t.Err, t.all.dir)
-	}
-	sums := make(map[string]load.Cost)
-	for _, one := range t.Costs {
-		sum := sums[one.What]
-		one.Items, one.Servers, one.Client = one.Items+sum.Items, one.Servers+sum.Servers, one.Client+sum.Client
-		sums[one.What] = one
-		if row := (costKey{feature: k.feature, what: one.What}); !slices.Contains(c.rows, row) {
-			c.rows = append(c.rows, row)
+// measureRounds runs a trial for each size and system in each round. The order is reversed from round to round.
+func (f feature) measureRounds(ctx context.Context, opt options, p programs, dir string) (costs, error) {
+	var order []costKey
+	for _, size := range f.sizes {
+		order = append(order, costKey{size: size})
+		if load.Features[f.name] != nil && opt.compares(besideEtcd) && (size == f.sizes[0] || size == slices.Max(f.sizes)) {
+			order = append(order, costKey{size: size, etcd: true})
 		}
 	}
-	for what, sum := range sums {
-		k.what = what
-		each := 1e6 / float64(sum.Items)
-		c.rounds[k] = append(c.rounds[k], itemCost{sum.Servers.Seconds() * each, sum.Client.Seconds() * each, sum.ServersMB, sum.ClientMB})
+	c := make(costs)
+	for range opt.rounds {
+		for _, k := range order {
+			debug.FreeOSMemory() // this process is the Go client
+			t := newTrial(ctx, opt, p, dir, f.name, k.size)
+			if k.etcd {
+				t.measureEtcd()
+			} else {
+				if k.size == slices.Max(f.sizes) {
+					t.control = newTrial(ctx, opt, p, dir, f.name, 0)
+				}
+				f.measure(t)
+			}
+			if t.close(); t.Err != nil {
+				return nil, fmt.Errorf("%s with %d %s: %w (the logs are in %s)", f.name, k.size, f.unit, t.Err, t.all.dir)
+			}
+			for _, cost := range t.Costs {
+				k.what = cost.What
+				c[k] = append(c[k], cost)
+			}
+		}
+		slices.Reverse(order)
 	}
-	return nil
+	return c, nil
 }
 
-// etcdFeature starts one server, and lets bench/others measure the feature.
-func (t *trial) etcdFeature(name string) {
-	e, err := startEtcd(t.ctx, t.all, t.net, t.programs, 1, 1)
-	if !t.OK(err) {
-		return
+// add adds the rows of a feature.
+func (r *rankings) add(f feature, c costs) {
+	for k, ours := range c {
+		item, size := f.name+": "+k.what, fmt.Sprintf("%d %s", k.size, f.unit)
+		if theirs := c[costKey{k.what, k.size, true}]; !k.etcd && theirs != nil {
+			r.etcd = append(r.etcd, rankedRow{ratio(ours, theirs).Servers, []string{item, size, cpu(ours), cpu(theirs), memory(ours), memory(theirs)}})
+		}
+		switch {
+		case k.etcd || k.size != slices.Max(f.sizes) || k.what == load.CostAlone:
+		case k.what == load.CostBeside:
+			alone := c[costKey{what: load.CostAlone, size: k.size}]
+			r.beside = append(r.beside, rankedRow{ratio(ours, alone).Servers, []string{f.name + ": " + size, cpu(alone), cpu(ours), memory(ours)}})
+		default:
+			var worst rankedRow
+			for _, smaller := range f.sizes[:len(f.sizes)-1] {
+				small := c[costKey{what: k.what, size: smaller}]
+				if x := ratio(ours, small); max(x.Servers, x.Client) > worst.ratio {
+					worst = rankedRow{max(x.Servers, x.Client), []string{item, size, strconv.Itoa(smaller), cpu(small), cpu(ours), memory(small), memory(ours)}}
+				}
+			}
+			r.growth = append(r.growth, worst)
+		}
 	}
-	trial, _ := json.Marshal(load.Trial{
-		Feature: name, Size: t.size, Seed: t.opt.seed, Budget: t.Budget,
-		Server: e.servers[0].address, PID: e.servers[0].cmd.Process.Pid, CLI: t.etcdctl, Dir: t.all.dir,
+}
+
+// medians returns the medians of n pairs of figures.
+func medians(n int, use func(i int) load.Use) load.Use {
+	servers, client := make([]float64, n), make([]float64, n)
+	for i := range n {
+		servers[i], client[i] = use(i).Servers, use(i).Client
+	}
+	return load.Use{Servers: median(servers), Client: median(client)}
+}
+
+// ratio returns the median of the ratios of CPU times that were measured one after the other. It is 0 if there was no server.
+func ratio(a, b []load.Cost) load.Use {
+	return medians(len(a), func(i int) load.Use {
+		x, y := a[i].Micros, b[i*len(b)/len(a)].Micros // a may have several turns in a round
+		return load.Use{Servers: x.Servers / cmp.Or(y.Servers, 1), Client: x.Client / y.Client}
 	})
-	said, err := exec.CommandContext(t.ctx, t.others, "feature", string(trial)).Output()
-	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("%w: %s", err, failed.Stderr)
-	}
-	if t.OK(err) {
-		t.OK(json.Unmarshal(said, &t.Costs))
-	}
 }
 
-// of returns the medians of a row's rounds. They are 0 if it was not measured.
-func (c *costs) of(k costKey, system string, large bool) itemCost {
-	k.system, k.large = system, large
-	field := func(of func(itemCost) float64) float64 {
-		var values []float64
-		for _, round := range c.rounds[k] {
-			values = append(values, of(round))
-		}
-		if values == nil {
-			return 0
-		}
-		return median(values)
-	}
-	return itemCost{
-		field(func(x itemCost) float64 { return x.servers }), field(func(x itemCost) float64 { return x.client }),
-		field(func(x itemCost) float64 { return x.serversMB }), field(func(x itemCost) float64 { return x.clientMB }),
-	}
+func cpu(c []load.Cost) string {
+	return sum(medians(len(c), func(i int) load.Use { return c[i].Micros }))
 }
 
-func (x itemCost) total() float64 { return x.servers + x.client }
-func (x itemCost) cpu() string    { return number(x.servers) + " + " + number(x.client) }
-func (x itemCost) memory() string { return number(x.serversMB) + " + " + number(x.clientMB) }
+func memory(c []load.Cost) string {
+	return sum(medians(len(c), func(i int) load.Use { return c[i].MB }))
+}
 
-// number has three digits, or more before the point. What was not measured is a dash.
+func sum(u load.Use) string { return number(u.Servers) + " + " + number(u.Client) }
+
+// number has three digits, or more before the point.
 func number(x float64) string {
-	switch {
-	case !(x > 0) || math.IsInf(x, 0):
-		return "-"
-	case x >= 100:
+	if x >= 100 {
 		return strconv.FormatFloat(x, 'f', 0, 64)
 	}
 	return strconv.FormatFloat(x, 'g', 3, 64)
 }
 
-// rankedRow is a row of a table that begins with its worst ratio.
-type rankedRow struct {
-	ratio float64
-	cells []string
-}
-
-func (c *costs) print(out io.Writer) {
-	var growth, beside, etcd []rankedRow
-	add := func(table *[]rankedRow, ratio float64, cells ...string) {
-		if number(ratio) != "-" {
-			*table = append(*table, rankedRow{ratio, append([]string{number(ratio)}, cells...)})
-		}
-	}
-	for _, k := range c.rows {
-		f := k.feature
-		size := ""
-		if f.unit != "" {
-			size = fmt.Sprintf("%d %s", f.usual*growthFactor, f.unit)
-		}
-		usual, large, before := c.of(k, systemNow, false), c.of(k, systemNow, true), c.of(k, systemBefore, true)
-		theirUsual, theirs := c.of(k, besideEtcd, false), c.of(k, besideEtcd, true)
-		if k.what == load.CostBeside {
-			alone := func(system string) float64 {
-				return c.of(costKey{feature: f, what: load.CostAlone}, system, true).servers
-			}
-			add(&beside, large.servers/alone(systemNow), f.name, size, number(alone(systemNow)), number(large.servers), number(large.serversMB),
-				number(before.servers/alone(systemBefore)), number(before.servers))
-		}
-		add(&growth, large.total()/usual.total(), f.name+": "+k.what, size, usual.cpu(), large.cpu(), usual.memory(), large.memory(),
-			number(before.total()/c.of(k, systemBefore, false).total()), before.cpu())
-		add(&etcd, large.servers/theirs.servers, f.name+": "+k.what, size, large.cpu(), theirs.cpu(), number(large.serversMB), number(theirs.serversMB),
-			number(usual.servers/theirUsual.servers), number(before.servers/theirs.servers))
-	}
-	printRanked(out, "The servers' CPU time for an unrelated lock and its release, in us: beside the feature, divided by alone.", beside,
-		"ratio", "feature", "size", "alone", "beside", "MB", "before: ratio", "before: beside")
-	printRanked(out, "CPU time for one item in us, and memory, as servers + client: at the large size, divided by a hundredth of that size.", growth,
-		"ratio", "item", "large size", "usual", "large", "usual MB", "large MB", "before: ratio", "before: large")
-	printRanked(out, "The server's CPU time for one item at the large size, divided by etcd's. Times are in us, as server + client.", etcd,
-		"ratio", "item", "size", "RaftLock", "etcd", "MB", "etcd's MB", "ratio at usual size", "before: ratio")
-}
-
-// printRanked prints a table, the worst ratio first. It leaves out the columns in which nothing was measured.
+// printRanked prints a table, the worst ratio first.
 func printRanked(out io.Writer, title string, table []rankedRow, head ...string) {
-	if len(table) == 0 {
-		return
-	}
-	slices.SortStableFunc(table, func(a, b rankedRow) int { return cmp.Compare(b.ratio, a.ratio) })
-	rows := [][]string{head}
+	slices.SortFunc(table, func(a, b rankedRow) int { return cmp.Compare(b.ratio, a.ratio) })
+	rows := [][]string{append([]string{"ratio"}, head...)}
 	for _, row := range table {
-		rows = append(rows, row.cells)
-	}
-	for column := len(head) - 1; column > 0; column-- {
-		if !slices.ContainsFunc(rows[1:], func(row []string) bool { return strings.Trim(row[column], "-+ ") != "" }) {
-			for i := range rows {
-				rows[i] = slices.Delete(rows[i], column, column+1)
-			}
-		}
+		rows = append(rows, append([]string{number(row.ratio)}, row.cells...))
 	}
 	_, _ = fmt.Fprintf(out, "%s\n\n", title)
 	printTable(out, rows)

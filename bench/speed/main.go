@@ -46,8 +46,6 @@ type options struct {
 	dir        string
 	features   []string
 	seed       uint64
-	tree       string
-	beforeTree string
 }
 
 // timerSlack is by how much the kernel may delay timers. Agents set it for themselves, because Go programs that wait for a
@@ -117,10 +115,8 @@ func parse(args []string, complaints io.Writer) (options, error) {
 	f.StringVar(&opt.before, "before", "", "another agent executable to compare with, such as an earlier version")
 	f.StringVar(&opt.programs, "programs", "", "directory that keeps etcd and bench/others, so that they are built faster (default: a temporary one)")
 	f.StringVar(&opt.dir, "dir", "", "directory for data, on a real disk (default: a temporary one)")
-	chosenFeatures := f.String("features", "", "measure only what these features cost at two sizes: all, or some of "+join(featureNames()))
+	chosenFeatures := f.String("features", "", "measure only what these features cost at a usual and a large size: all, or some of "+join(featureNames()))
 	f.Uint64Var(&opt.seed, "seed", 1, "for -features: the seed of the locks' names")
-	f.StringVar(&opt.tree, "tree", ".", "for -features: a clone after make python-venv node-driver java-driver, for those clients")
-	f.StringVar(&opt.beforeTree, "before-tree", "", "the same for -before, whose CLI is the raftlock in its directory (default: -tree)")
 	if err := f.Parse(args); err != nil {
 		return opt, err
 	}
@@ -188,8 +184,8 @@ func (o *options) validate(rest []string) error {
 		return errors.New("-main-region needs -rtt, the round-trip time between the regions, like 30ms")
 	case o.overload != "" && o.compares(besideRedlock):
 		return errors.New("-overload limits the leader's CPU time, and Redlock has no leader: leave it out of -beside")
-	case o.features != nil && (o.rtt > 0 || o.overload != "" || o.keys || o.compares(besideRedlock)):
-		return errors.New("-features measures one server: leave out -rtt, -overload, -keys and redlock")
+	case o.features != nil && (o.rtt > 0 || o.overload != "" || o.keys || o.before != "" || o.compares(besideRedlock)):
+		return errors.New("-features measures one server: leave out -rtt, -overload, -keys, -before and redlock")
 	case o.voters != 3 && o.voters != 5:
 		return fmt.Errorf("-voters must be 3 or 5, got %d", o.voters)
 	case o.share < 1:

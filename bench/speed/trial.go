@@ -2,223 +2,148 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io"
-	"net"
-	"net/http"
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
-	"time"
 
 	"github.com/raftlock/raftlock/bench/load"
-	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// longTTL keeps heartbeats out of the figures.
-const longTTL = time.Hour
+const (
+	// Work is repeated until it has used -duration/budgetShare of CPU time.
+	budgetShare = 30
+	// besideTurns is how often a trial measures the unrelated lock.
+	besideTurns = 3
+)
 
-// trial measures one feature at one size, with agents of its own. After an error, its methods do nothing.
+// trial measures one feature at one size, with servers of its own.
 type trial struct {
-	load.Meter
+	load.Trial
 	programs
-	ctx  context.Context
-	opt  options
-	size int
-	net  loopback
-	all  *children
-	// socket is that of the agent that was started last, and client and session are connected to it.
-	socket  string
-	client  *raftlock.Client
-	session *raftlock.Session
-	// control has the same agent without the feature.
-	control  *trial
-	cleanups []func()
+	net    loopback
+	all    *children
+	cancel func()
+	// control gets the same agents without the feature. Only the largest size has one.
+	control *trial
 }
 
-func newTrial(ctx context.Context, opt options, p programs, parent string, size int) *trial {
-	dir, err := os.MkdirTemp(parent, "")
-	return &trial{
-		Meter:    load.Meter{Client: os.Getpid(), Budget: opt.duration / budgetShare, Err: err},
-		programs: p, ctx: ctx, opt: opt, size: size, net: newLoopback(), all: &children{dir: dir},
-	}
+func newTrial(ctx context.Context, opt options, p programs, parent, feature string, size int) *trial {
+	t := &trial{programs: p, net: newLoopback(), all: &children{}}
+	t.all.dir, t.Err = os.MkdirTemp(parent, "")
+	t.Ctx, t.cancel = context.WithCancel(ctx)
+	t.Feature, t.Size, t.Seed, t.Open = feature, size, opt.seed, openSubject
+	t.Client, t.Budget = os.Getpid(), opt.duration/budgetShare
+	return t
 }
-
-func (t *trial) later(cleanup func()) { t.cleanups = append(t.cleanups, cleanup) }
 
 // close ends the trial. It removes the directory unless the logs are needed.
 func (t *trial) close() {
 	if t.control != nil {
 		t.control.close()
 	}
-	for _, cleanup := range slices.Backward(t.cleanups) {
-		cleanup()
-	}
+	t.cancel()
+	t.Close()
 	for _, p := range t.all.all {
-		_ = p.stop(syscall.SIGKILL)
+		_ = p.cmd.Process.Kill()
 	}
-	t.all.stop()
-	if t.Err == nil {
+	if t.all.stop(); t.Err == nil {
 		t.OK(os.RemoveAll(t.all.dir))
 	}
 }
 
 func (t *trial) path(name string) string { return filepath.Join(t.all.dir, name) }
 
-// write writes a file with a head and one entry for each item of the size, and returns its path.
-func (t *trial) write(name, head string, entry func(i int) string, tail string) string {
-	text := []byte(head)
-	for i := range t.size {
-		text = append(text, entry(i)...)
-	}
-	t.OK(os.WriteFile(t.path(name), append(text, tail...), 0o600))
+// write writes a file in the trial's directory, and returns its path.
+func (t *trial) write(name string, parts ...string) string {
+	t.OK(os.WriteFile(t.path(name), []byte(strings.Join(parts, "")), 0o600))
 	return t.path(name)
 }
 
-// voter starts a cluster of one voter, and reports whether it serves. Arguments like OTEL_X=y are its environment.
-func (t *trial) voter(args ...string) bool {
-	t.OK(writeKeyFile(t.path("key")))
-	return t.agent("voter", append(args, "--expect", "1", "--initial", "voter", "--join-only=false", "--key-file", t.path("key"), "--bind", t.net.host(1))...)
-}
+// app is the application at the agent that was started last.
+func (t *trial) app() *subject { return t.App.(*subject) }
 
-// forwarder starts a voter and a forwarder.
-func (t *trial) forwarder() bool {
-	return t.voter() && t.agent("forwarder", "--role", "forwarder", "--expect", "1", "--initial", "voter", "--key-file", t.path("key"),
-		"--bind", t.net.host(2), "--join", t.net.host(1))
-}
+// agentFlags are those of every agent. The limits would refuse a thousand watches.
+var agentFlags = []string{"--config=", "--limit-rate", "off", "--limit-concurrent", "off"}
 
-func (t *trial) agent(name string, args ...string) bool {
+// agent starts the next agent of a cluster, and connects to it. The first is the only voter, and the second a forwarder.
+func (t *trial) agent(env []string, flags ...string) bool {
 	if t.Err != nil {
 		return false
 	}
-	t.socket = t.path(name + ".sock")
-	o := startOptions{path: t.sidecar, args: []string{
-		"--config=", "--name", name, "--data-dir", t.path(name), "--socket", t.socket, "--admin-socket", adminSocket(t.socket),
-		"--log-level", "warn", "--limit-rate", "off", "--limit-concurrent", "off",
-	}}
-	for _, arg := range args {
-		if strings.HasPrefix(arg, "OTEL_") {
-			o.env = append(o.env, arg)
-		} else {
-			o.args = append(o.args, arg)
-		}
+	i := len(t.Servers)
+	if i == 0 {
+		t.OK(writeKeyFile(t.path("key")))
 	}
-	if _, err := t.all.start(name, o); !t.OK(err) {
+	metrics := t.net.host(1+i) + ":7952"
+	s, err := startAgent(t.all, agentOptions{
+		sidecar: t.sidecar, voters: 1, host: t.net.hostsFrom(1), env: env,
+		flags: slices.Concat(agentFlags, flags, []string{"--key-file", t.path("key"), "--metrics-addr", metrics}),
+	}, i)
+	if !t.OK(err) {
 		return false
 	}
-	t.Servers = pids(t.all.all)
-	ctx, cancel := context.WithTimeout(t.ctx, startTimeout)
+	t.Metrics = "http://" + metrics + "/metrics"
+	t.RunJob = []string{t.cli, "run", "--socket", s.address, "x", "--", "true"}
+	t.ListAll = []string{t.cli, "ls", "--all", "--socket", s.address}
+	t.Backup = []string{t.cli, "snapshot", "save", t.path("backup"), "--force", "--admin-socket", adminSocket(s.address)}
+	return t.connect(s.address)
+}
+
+// connect waits until an agent serves, and connects to it.
+func (t *trial) connect(socket string) bool {
+	t.Server, t.Servers = socket, pids(t.all.all)
+	ctx, cancel := context.WithTimeout(t.Ctx, startTimeout)
 	defer cancel()
-	if t.OK(waitUntil(ctx, "wait for "+name, t.all.all, func() (bool, error) {
-		s, err := statusOf(ctx, t.socket)
+	return t.OK(waitUntil(ctx, "wait for "+socket, t.all.all, func() (bool, error) {
+		s, err := statusOf(ctx, socket)
 		return err == nil && s.HasQuorum, err
-	})) {
-		t.client, t.session = t.connect()
-	}
-	return t.Err == nil && t.OK(load.Times(20, t.lock))
+	})) && t.Connect()
 }
 
-// connect opens another connection and session.
-func (t *trial) connect() (*raftlock.Client, *raftlock.Session) {
-	c, err := raftlock.NewClient(raftlock.WithSocket(t.socket), raftlock.WithTTL(longTTL))
-	if !t.OK(err) {
-		return nil, nil
-	}
-	t.later(func() { _ = c.Close() })
-	s, err := c.Session(t.ctx)
-	t.OK(err)
-	return c, s
-}
-
-// lock takes and releases a lock that no feature uses.
-func (t *trial) lock() error { return t.lockOnce("unrelated") }
-
-func (t *trial) lockOnce(name string, opts ...raftlock.LockOption) error {
-	l, err := t.session.Lock(t.ctx, name, opts...)
-	if err != nil {
-		return err
-	}
-	return l.Unlock(t.ctx)
-}
-
-func (t *trial) names() []string { return load.Names(t.opt.seed, t.size) }
-
-// fill takes as many locks as the size says, and keeps them.
-func (t *trial) fill() error {
-	names, locks := t.names(), make([]*raftlock.Lock, t.size)
-	t.later(func() { clear(locks) }) // keeps the handles until then
-	return load.Each(t.size, func(i int) (err error) {
-		locks[i], err = t.session.Lock(t.ctx, names[i])
-		return err
-	})
-}
-
-// beside measures an unrelated lock. It takes turns with agents that lack the feature, because the machine's speed varies.
+// beside measures an unrelated lock. It takes turns with the control, because the machine's speed varies.
 func (t *trial) beside() {
-	if t.Err != nil || t.control == nil {
+	c := t.control
+	if t.Err != nil || c == nil {
 		return
 	}
-	c := t.control
-	if len(t.Servers) == 1 {
-		c.voter()
-	} else {
-		c.forwarder()
+	for range t.Servers {
+		c.agent(nil)
 	}
-	const turns = 5
-	for range turns {
-		c.Once(load.CostAlone, 40, func() error { return load.Times(40, c.lock) })
-		t.Once(load.CostBeside, 40, func() error { return load.Times(40, t.lock) })
+	for range besideTurns {
+		c.Repeat(load.CostAlone, 1, c.Unrelated)
+		t.Repeat(load.CostBeside, 1, t.Unrelated)
 	}
 	t.OK(c.Err)
 	t.Costs = append(t.Costs, c.Costs...)
 }
 
-// crowd is load.Crowd until the trial ends. It returns a function that waits for as many steps as the size says.
-func (t *trial) crowd(member func(ctx context.Context, i int, step func()) error) (next, all func() error) {
-	next, stop := load.Crowd(t.ctx, t.size, member)
-	t.later(stop)
-	return next, func() error { return load.Times(t.size, next) }
-}
-
-// command measures a command of the CLI.
-func (t *trial) command(what string, items int, args ...string) {
-	t.RepeatCommands(what, items, func() error { return t.Run(t.ctx, append([]string{t.cli}, args...)) })
+// command measures a command of the CLI. Its output must name at least that many locks.
+func (t *trial) command(what string, items, names int, args ...string) {
+	t.Command(what, items, names, slices.Concat([]string{t.cli}, args, []string{"--socket", t.Server})...)
 }
 
 // check measures "config check".
-func (t *trial) check(what string, args ...string) {
+func (t *trial) check(what string, flags ...string) {
 	t.OK(writeKeyFile(t.path("key")))
-	argv := append([]string{t.sidecar, "config", "check", "--config=", "--key-file", t.path("key")}, args...)
-	t.RepeatCommands(what, t.size, func() error { return t.Run(t.ctx, argv) })
+	flags = append(flags, "--key-file", t.path("key"), "--socket", t.path("check.sock"), "--admin-socket", t.path("check-admin.sock"))
+	t.Command(what, t.Size, 0, append([]string{t.sidecar, "config", "check", "--config="}, flags...)...)
 }
 
-// web returns a function that sends a request over HTTP: a POST if it has a body.
-func (t *trial) web() func(path, body string) ([]byte, error) {
-	client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", t.socket)
-	}}}
-	t.later(client.CloseIdleConnections)
-	return func(path, body string) ([]byte, error) {
-		method := http.MethodPost
-		if body == "" {
-			method = http.MethodGet
-		}
-		q, err := http.NewRequestWithContext(t.ctx, method, "http://localhost"+path, strings.NewReader(body))
-		if err != nil {
-			return nil, err
-		}
-		q.Header.Set("Content-Type", "application/json")
-		a, err := client.Do(q)
-		if err != nil {
-			return nil, err
-		}
-		text, err := io.ReadAll(a.Body)
-		if a.StatusCode != http.StatusOK {
-			err = fmt.Errorf("%s: %s: %s", path, a.Status, text)
-		}
-		return text, errors.Join(err, a.Body.Close())
+// measureEtcd starts one server, and lets bench/others run the trial.
+func (t *trial) measureEtcd() {
+	e, err := startEtcd(t.Ctx, t.all, t.net, t.programs, 1, 1)
+	if !t.OK(err) {
+		return
+	}
+	t.Server, t.Servers = e.servers[0].address, pids(e.processes())
+	t.Metrics, t.RunJob = t.Server+"/metrics", e.lockCommand("", nil, "true")
+	t.ListAll = []string{t.etcdctl, "--endpoints", t.Server, "--command-timeout", "1m", "get", "--prefix", ""}
+	t.Backup = []string{t.etcdctl, "--endpoints", t.Server, "snapshot", "save", t.path("backup")}
+	request, err := json.Marshal(&t.Trial)
+	t.OK(err)
+	if costs, err := t.Run(t.Ctx, t.others, "feature", string(request)); t.OK(err) {
+		t.OK(json.Unmarshal([]byte(costs), &t.Costs))
 	}
 }

@@ -1,10 +1,11 @@
 // The Node.js program of bench/speed. clients.go says what it does.
 import { createInterface } from 'node:readline';
+import { Client } from '../../../sdk/node/dist/index.js';
 
-const { Client } = await import(process.env.SDK);
 const client = new Client();
 const other = new Client();
-globalThis.held = await Promise.all(Array.from({ length: Number(process.argv[2]) }, (_, i) => client.lock(`held/${i}`)));
+globalThis.held = [];
+for (let i = 0; i < Number(process.argv[2]); i++) globalThis.held.push(await client.lock(`held/${i}`));
 
 async function lock(by, times) {
   for (let i = 0; i < times; i++) await by.withLock('node', async () => {});

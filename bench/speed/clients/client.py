@@ -1,7 +1,6 @@
 """The Python program of bench/speed. clients.go says what it does."""
 
 import asyncio
-import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
@@ -50,7 +49,7 @@ async def with_asyncio(size: int) -> None:
             print(flush=True)
 
 
-if os.environ["STYLE"] == "asyncio":
-    asyncio.run(with_asyncio(int(sys.argv[1])))
+if sys.argv[1] == "asyncio":
+    asyncio.run(with_asyncio(int(sys.argv[2])))
 else:
-    with_threads(int(sys.argv[1]))
+    with_threads(int(sys.argv[2]))

@@ -1,12 +1,12 @@
-import com.github.raftlock.Client;
-import com.github.raftlock.Lock;
+package com.github.raftlock;
+
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Scanner;
 import java.util.concurrent.Executors;
 
-/** The Java program of bench/speed. clients.go says what it does. */
-public class Bench {
+/** The Java program of bench/speed. Its clients.go says what it does. */
+final class Bench {
   static final List<Lock> held = new ArrayList<>();
 
   static Void lock(Client client, int times) throws InterruptedException {
@@ -27,6 +27,7 @@ public class Bench {
     }
   }
 
+  /** Takes the number of locks to hold. */
   public static void main(String[] args) throws Exception {
     Client client = new Client();
     Client other = new Client();
