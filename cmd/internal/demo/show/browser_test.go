@@ -76,6 +76,19 @@ func TestPageInBrowser(t *testing.T) {
 	demo.board.Report("Ben", Waits, 0)
 	p.Sees(host("3")+" .worker", "waits for its agent")
 
+	// The page has not heard yet from the cluster that the lock has moved, but from the new holder.
+	demo.board.Change(func(s *State) { s.Lock = Lock{"Ben", 1000} })
+	demo.board.Report("Ben", Holds, 1000)
+	demo.board.Report("Ann", Holds, 1001)
+	p.Sees(host("3")+" .worker", "has lost it")
+	p.Sees(host("1")+" .worker", "holds the lock")
+
+	// A paused waiter gets the lock.
+	demo.board.Report("Ann", Waits, 0)
+	demo.board.Change(func(s *State) { s.Lock = Lock{"Ann", 1002} })
+	p.Click("Pause Ann")
+	p.Sees(host("1")+" .worker", "paused; has the lock")
+
 	// From here on, no press gets an answer. The second click of a double click is no press.
 	var presses int
 	p.Read(`{

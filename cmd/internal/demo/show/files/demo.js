@@ -86,30 +86,37 @@ function makeWorker(worker) {
   return w;
 }
 
-// Says what a worker does. A paused one keeps its place in the queue until the cluster drops it.
-function activity(worker, agent, holds) {
+// Says what a worker does. A paused one keeps its place in the queue, and can get the lock without knowing.
+function activity(worker, { lock, agents }, holds) {
   const paused = worker.condition === 'paused';
   if (worker.doing === 'holds') {
     if (paused) return holds ? 'paused' : 'paused; lock lost';
     return holds ? 'holds the lock' : 'has lost it';
   }
+  if (paused && lock.worker === worker.name) return 'paused; has the lock';
   if (paused) return worker.place ? `paused; number ${worker.place}` : 'paused';
   if (worker.place) return `number ${worker.place} in queue`;
   if (worker.doing === 'rests') return 'rests';
-  return agent.condition === 'up' ? 'asks for the lock' : 'waits for its agent';
+  return agents.find((a) => a.name === worker.agent).condition === 'up' ? 'asks for the lock' : 'waits for its agent';
 }
 
-function drawWorker(worker, { lock, agents }) {
+// Reports whether a worker holds the lock. A worker can report its new token before the cluster does.
+function isHolder({ doing, token }, { lock, workers: all }) {
+  if (doing !== 'holds' || all.some((w) => w.token > token)) return false;
+  return token > lock.token || token === lock.token && lock.worker !== '';
+}
+
+function drawWorker(worker, state) {
   if (!workers.has(worker.name)) workers.set(worker.name, makeWorker(worker));
   const w = workers.get(worker.name);
   w.paused = worker.condition === 'paused';
   const believes = worker.doing === 'holds';
-  const holds = believes && (worker.token > lock.token || worker.token === lock.token && lock.worker !== '');
+  const holds = isHolder(worker, state);
   w.e.className = `worker ${w.paused ? 'paused' : holds ? 'holds' : ''}`;
   w.token.hidden = !believes;
   w.token.className = holds ? 'token' : 'token old';
   write(w.token, short(worker.token));
-  write(w.doing, activity(worker, agents.find((a) => a.name === worker.agent), holds));
+  write(w.doing, activity(worker, state, holds));
   write(w.pause, w.paused ? 'Resume' : 'Pause');
   w.pause.setAttribute('aria-label', `${w.pause.textContent} ${worker.name}`);
   return holds ? w : null;
