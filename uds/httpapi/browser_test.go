@@ -130,6 +130,20 @@ func TestPageInBrowser(t *testing.T) {
 	p.Sees("#rows", "dia (uid:77@n1)")
 	p.Picture(390, 844, false)
 	p.Until(`[...document.querySelectorAll("#rows .lock, #rows .holder")].every((e) => e.scrollWidth <= e.clientWidth)`)
+
+	// The list lacks a lock that the policy has begun to hide. A search asks for it only once.
+	b.news <- &api.Change{What: api.Change_WHAT_TAKEN, Lock: "hidden", Holder: plain.Holder}
+	p.Sees("#events", "hidden: dia has it")
+	var asked int
+	p.Read(`import("/page/locks.js").then(async ({ lookUp }) => {
+		await lookUp();
+		const begin = performance.now();
+		await lookUp();
+		return performance.getEntriesByType("resource").filter((e) => e.startTime >= begin && e.name.includes("after=")).length;
+	})`, &asked)
+	if asked != 0 {
+		t.Errorf("a search has asked for users %d more times", asked)
+	}
 	search("")
 
 	// The end of a hold names its holder, because others may still hold the lock.

@@ -83,17 +83,6 @@ export class Holds {
     }
   }
 
-  // Reports whether the user of one of a lock's holds is still unknown. Changes do not name the user
-  // of a hold without a session.
-  lacksUser(name) {
-    return [...(this.locks.get(name)?.values() ?? [])].some((hold) => !hold.agent && !hold.user && !hold.kept);
-  }
-
-  // Returns the names of the locks, sorted.
-  names() {
-    return [...this.locks.keys()].sort();
-  }
-
   // Returns the waiters of a lock that the text finds.
   waiters(name, text) {
     return text ? (this.queues.get(name) ?? []).filter((w) => has(text, waiting(w), w.agent)) : [];
@@ -102,7 +91,7 @@ export class Holds {
   // Returns the holds whose lock, holder, agent or waiters contain the text, sorted by lock.
   find(text) {
     const out = [];
-    for (const name of this.names()) {
+    for (const name of [...this.locks.keys()].sort()) {
       const all = !text || has(text, name) || this.waiters(name, text).length > 0;
       for (const hold of this.locks.get(name).values()) {
         if (all || has(text, who(hold), hold.agent)) out.push(hold);

@@ -8,6 +8,7 @@ const rowHeight = 34; // the least, as in agent.css
 const margin = 4 * rowHeight; // how far rows are drawn above and below the view
 const drawEvery = 250; // milliseconds
 const eventsMax = 30;
+const limitMax = 1000; // locks in one answer, as in reads.go
 let opened; // when the page began to read changes
 
 const holds = new Holds();
@@ -38,19 +39,26 @@ export async function lookUp() {
   drawSoon();
 }
 
-// Reads only those pages of the list that begin with a lock whose user is unknown. So a search that
-// stays open does not read all locks again for each new one.
+// Changes do not name the user of a hold without a session.
+const lacksUser = (hold) => !hold.agent && !hold.user && !hold.kept && !hold.searched;
+
+// Reads only those parts of the list that begin with a hold whose user is unknown, and each hold only
+// once: the list may not have it. So a search that stays open does not read all locks again and again.
 async function askUsers() {
-  const names = holds.names();
-  const read = new Set();
-  for (const [i, name] of names.entries()) {
-    if (!sought()) return;
-    if (read.has(name) || !holds.lacksUser(name)) continue;
-    const { locks } = await ask(i ? `locks?after=${encodeURIComponent(names[i - 1])}` : 'locks');
-    for (const lock of locks) {
-      read.add(lock.key);
-      for (const holder of lock.holders ?? [lock]) holds.describe(lock.key, holder, null);
+  const all = holds.find('');
+  const lacking = all.filter(lacksUser);
+  const limit = Math.min(lacking.length, limitMax);
+  let page = null;
+  for (const hold of lacking) {
+    if (!page || (page.next && hold.key > page.next)) {
+      if (!sought()) return;
+      const before = all.findLast((other) => other.key < hold.key);
+      page = await ask(`locks?${new URLSearchParams({ limit, ...(before && { after: before.key }) })}`);
+      for (const lock of page.locks) {
+        for (const holder of lock.holders ?? [lock]) holds.describe(lock.key, holder, null);
+      }
     }
+    hold.searched = true;
   }
 }
 
@@ -58,7 +66,7 @@ function draw() {
   due = false;
   found = holds.find(sought());
   $('locks').setAttribute('aria-rowcount', found.length + 1);
-  write($('locks-title'), `Locks that are held: ${holds.locks.size.toLocaleString('en')}`);
+  write($('locks-title'), `Locks that are held${holds.current ? `: ${holds.locks.size.toLocaleString('en')}` : ''}`);
   const searching = sought() && !lookedUp;
   $('none').hidden = !holds.current || (found.length > 0 && !searching);
   write($('none'), searching ? 'Looking for users and waiters…' : sought() ? 'No held lock matches.' : 'Nobody holds a lock.');
