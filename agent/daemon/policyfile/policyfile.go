@@ -60,7 +60,7 @@ type File struct {
 	logged []string // the remarks that were logged last
 }
 
-// Check returns why Open would fail, or nil. It skips the slow search for remarks.
+// Check returns why Open would fail, or nil.
 func Check(path string) error {
 	p, _, err := readPolicy(path)
 	if err != nil {
@@ -135,7 +135,6 @@ func (f *File) use(ctx context.Context, p *policy.Policy) error {
 	next := make(chan struct{})
 	close(*f.changes.Swap(&next))
 	f.Updated()
-	// The remarks come last, because comparing thousands of rules with each other takes a while.
 	if remarks := f.now.Load().Remarks(); !slices.Equal(remarks, f.logged) {
 		f.logged = remarks
 		for _, remark := range remarks {

@@ -120,8 +120,8 @@ func (c *Counts) checkKept(caller Caller, lock string, now time.Duration) Over {
 
 // exhaustedKept returns the first quota that allows no further minimum time, and its usage, or nil.
 func (c *Counts) exhaustedKept(caller Caller, lock string) (*quota, *use) {
-	for i := range c.policy.quotas {
-		if q := &c.policy.quotas[i]; q.kept > 0 && q.fits(&caller, lock) {
+	for i, q := range c.policy.quotasFor(&caller, lock) {
+		if q.kept > 0 {
 			if u := c.use(i, &caller); u.kept >= q.kept {
 				return q, u
 			}

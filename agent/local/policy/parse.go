@@ -41,6 +41,7 @@ func Parse(file, text string) (*Policy, error) {
 	if err := r.Err(); err != nil {
 		return nil, err
 	}
+	p.buildIndexes()
 	return p, nil
 }
 
@@ -75,12 +76,23 @@ func (r *reader) warn(word *yaml.Node, reason string) {
 // refuseTyposThatAllowMore makes a rule's typos errors if a later rule allows more, because that one
 // would decide in its place. A name that only looks like a typo is written between quotes.
 func (r *reader) refuseTyposThatAllowMore() {
+	rules := r.policy.rules
+	next := map[Verb]int{} // the first rule from the current one on that allows the verb
 	for i, typos := range r.unquoted {
-		rules := r.policy.rules[i:]
-		for _, t := range typos {
-			if at := slices.IndexFunc(rules, func(later rule) bool { return later.allowsMore(&rules[0]) != "" }); at >= 0 {
-				r.Fail(t.word, "%s. Line %d allows more, and could decide instead. If the word is right, put it between quotes", t.text, rules[at].line)
+		at := len(rules)
+		for _, v := range Verbs {
+			for next[v] < len(rules) && (next[v] < i || !rules[next[v]].allows(v)) {
+				next[v]++
 			}
+			if next[v] > i {
+				at = min(at, next[v])
+			}
+		}
+		if at == len(rules) {
+			continue
+		}
+		for _, t := range typos {
+			r.Fail(t.word, "%s. Line %d allows more, and could decide instead. If the word is right, put it between quotes", t.text, rules[at].line)
 		}
 	}
 }

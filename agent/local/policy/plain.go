@@ -70,8 +70,8 @@ func (c *Counts) Plain(caller Caller, lock string, limit int) (holds []PlainHold
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	full := map[*use]bool{}
-	for i := range c.policy.quotas {
-		if q := &c.policy.quotas[i]; q.held > 0 && q.fits(&caller, lock) {
+	for i, q := range c.policy.quotasFor(&caller, lock) {
+		if q.held > 0 {
 			u := c.use(i, &caller)
 			full[u] = u.held+u.waiting >= q.held
 		}

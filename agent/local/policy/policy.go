@@ -27,6 +27,8 @@ type Policy struct {
 	rules  []rule
 	quotas []quota
 	typos  []string // warnings about patterns; see Remarks
+
+	ruleIndex, quotaIndex *index
 }
 
 // rule is one item of the file's list of rules.
@@ -61,11 +63,8 @@ type doubt struct {
 // Decide answers whether a caller may do something with a lock.
 func (p *Policy) Decide(c Caller, v Verb, lock string) Decision {
 	d := Decision{file: p.file, caller: c, Verb: v, Lock: lock}
-	for i := range p.rules {
+	for i := range p.ruleIndex.items(&c, lock) {
 		r := &p.rules[i]
-		if !covers(r.locks, lock) {
-			continue
-		}
 		fits, why := fitsAny(r.who, &c)
 		if fits == maybe && (d.doubt.why == "" || !r.allows(v)) {
 			d.doubt = doubt{r.line, why}

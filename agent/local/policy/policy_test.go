@@ -115,8 +115,9 @@ func TestDoubt(t *testing.T) {
 }
 
 // A user that does not exist fits nobody, and certainly not the user with number 0.
+// The unit makes the index offer the rule for every caller.
 func TestMissingNames(t *testing.T) {
-	p := parsed(t, "rules:\n- who: [user:ann, group:staff]\n  may: [take]\n").
+	p := parsed(t, "rules:\n- who: [user:ann, group:staff, unit:*.service]\n  may: [take]\n").
 		WithIDs(map[Name]ID{{Name: "ann"}: {}, {Group: true, Name: "staff"}: {}})
 	if d := p.Decide(Caller{UID: 0, Groups: []uint32{0}}, Take, "x"); d.Allowed || strings.Contains(d.String(), "might") {
 		t.Error(d)

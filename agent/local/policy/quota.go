@@ -2,6 +2,7 @@ package policy
 
 import (
 	"fmt"
+	"iter"
 	"strings"
 	"sync"
 	"time"
@@ -97,31 +98,32 @@ func (c *Counts) Use(p *Policy) {
 
 // usesOf returns the usages against which a claim counts. The caller holds mu.
 func (c *Counts) usesOf(claim *Claim) (in []*use) {
+	if claim.state != kept {
+		for i := range c.policy.quotasFor(&claim.caller, claim.lock) {
+			in = append(in, c.use(i, &claim.caller))
+		}
+		return in
+	}
+	// A minimum time counts for its user from any group, unit or pod, because the cluster remembers only the user.
 	for i := range c.policy.quotas {
-		if c.policy.quotas[i].counts(claim) {
+		if q := &c.policy.quotas[i]; q.kept > 0 && covers(q.locks, claim.lock) {
 			in = append(in, c.use(i, &claim.caller))
 		}
 	}
 	return in
 }
 
-// counts reports whether a claim counts against the quota. A minimum time counts for its user from any
-// group, unit or pod, because the cluster remembers only the user.
-func (q *quota) counts(claim *Claim) bool {
-	if claim.state == kept {
-		return q.kept > 0 && covers(q.locks, claim.lock)
+// quotasFor yields the quotas that apply to this user and lock, each with its index. If the user cannot be
+// matched for certain, a quota applies. lock is empty for requests that name no lock.
+func (p *Policy) quotasFor(c *Caller, lock string) iter.Seq2[int, *quota] {
+	return func(yield func(int, *quota) bool) {
+		for i := range p.quotaIndex.items(c, lock) {
+			q := &p.quotas[i]
+			if fits, _ := fitsAny(q.who, c); fits != no && (lock != "" || len(q.locks) == 0) && !yield(i, q) {
+				return
+			}
+		}
 	}
-	return q.fits(&claim.caller, claim.lock)
-}
-
-// fits reports whether the quota applies to this user and lock. If the user cannot be matched for
-// certain, it applies. lock is empty for requests that name no lock.
-func (q *quota) fits(c *Caller, lock string) bool {
-	if lock == "" && len(q.locks) > 0 || lock != "" && !covers(q.locks, lock) {
-		return false
-	}
-	fits, _ := fitsAny(q.who, c)
-	return fits != no
 }
 
 // use returns a user's usage of quota i. The caller holds mu.
@@ -143,9 +145,8 @@ func (c *Counts) use(i int, caller *Caller) *use {
 func (c *Counts) Request(caller Caller, lock string, now time.Time) Over {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i := range c.policy.quotas {
-		q := &c.policy.quotas[i]
-		if q.rate == 0 || !q.fits(&caller, lock) {
+	for i, q := range c.policy.quotasFor(&caller, lock) {
+		if q.rate == 0 {
 			continue
 		}
 		r := c.use(i, &caller).requests.ReserveN(now, 1)
@@ -197,11 +198,7 @@ func (c *Counts) Take(caller Caller, ask Ask, now time.Duration) (*Claim, Over) 
 	if ask.MayWait {
 		claim.state = waiting
 	}
-	for i := range c.policy.quotas {
-		q := &c.policy.quotas[i]
-		if !q.fits(&caller, ask.Lock) {
-			continue
-		}
+	for i, q := range c.policy.quotasFor(&caller, ask.Lock) {
 		u := c.use(i, &caller)
 		if q.held > 0 && u.held+u.waiting >= q.held {
 			c.endExpired(now)

@@ -201,6 +201,7 @@ func (p *Policy) WithIDs(ids map[Name]ID) *Policy {
 	for i := range out.quotas {
 		out.quotas[i].who = withIDs(out.quotas[i].who, ids)
 	}
+	out.buildIndexes()
 	return &out
 }
 
