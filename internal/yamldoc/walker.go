@@ -30,7 +30,8 @@ type Walker struct {
 	errs  []error
 }
 
-// Fail records a mistake, with the file, the line of n, and the key whose value is being read.
+// Fail records a mistake, with the file, the line of n, and the key whose value is being read. It formats
+// only the mistakes that are shown.
 func (w *Walker) Fail(n *yaml.Node, format string, args ...any) {
 	if len(w.errs) >= errorsMax {
 		w.errs = append(w.errs, nil) // only counted: wording each would search a long line again and again
@@ -76,10 +77,24 @@ func Join(path string, errs []error) error {
 	}
 	err := errors.Join(errs...)
 	if err != nil && secret.MatchString(err.Error()) {
-		return errors.New(secret.ReplaceAllString(err.Error(), "${1}..."))
+		return errors.New(WithoutSecrets(err.Error()))
 	}
 	return err
 }
+
+// Warnings returns a file's first warnings, and a line that counts the others. It hides secrets.
+func Warnings(path string, all []string) (first []string) {
+	for i, text := range all {
+		if i == errorsMax {
+			return append(first, fmt.Sprintf("%s: and %d more such warnings", path, len(all)-i))
+		}
+		first = append(first, WithoutSecrets(text))
+	}
+	return first
+}
+
+// WithoutSecrets returns a message without the keys and tokens that it quotes.
+func WithoutSecrets(text string) string { return secret.ReplaceAllString(text, "${1}...") }
 
 // Each reads a mapping whose keys the caller checks. It refuses a repeated key. A missing value is
 // refused by the method that reads it.

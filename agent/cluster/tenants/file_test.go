@@ -115,3 +115,10 @@ func TestOddPrefixesLoadWithAWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestRemarksHaveNoSecret(t *testing.T) {
+	f, err := parse("f", "tenants: {a: {locks: 'a/ rlt_secretsecret'}}")
+	if err != nil || len(f.remarks) != 1 || strings.Contains(f.remarks[0], "secret") {
+		t.Errorf("got %+v, %v", f, err)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/raftlock/raftlock/internal/yamldoc"
 	"github.com/raftlock/raftlock/telemetry/key"
 )
 
@@ -65,7 +66,7 @@ func (h history) after(f *file) (next history, disputed []string, err error) {
 				f.path, f.entries[t].line, t.Name, was, t.Prefixes[0], ErrFirstPrefix, confirmKey))
 		}
 	}
-	return next, disputed, errors.Join(errs...)
+	return next, disputed, yamldoc.Join(f.path, errs)
 }
 
 // remember adds a file to the history, or returns why the file is refused. The caller holds r.loading.

@@ -53,6 +53,7 @@ func (p *Policy) hiddenRules() (remarks []string) {
 			remarks = append(remarks, p.neverDecides(&r, hiders)+": "+unhide(hiders))
 		}
 	}
+	remarks = yamldoc.Warnings(p.file, remarks)
 	if len(skipped) > 0 {
 		remarks = append(remarks, fmt.Sprintf("%s: it takes too many comparisons to check whether earlier rules hide the rules in lines %s: "+
 			"check their order yourself, or use shorter lists, and patterns that differ before their first wildcard", p.file, p.lineRanges(skipped)))

@@ -7,12 +7,14 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/raftlock/raftlock/internal/yamldoc"
 )
 
 // Remarks returns warnings about rules that are valid but probably mistakes. Call it on a policy
-// returned by WithIDs.
+// returned by WithIDs. Each kind is capped by itself, so that none crowds out another.
 func (p *Policy) Remarks() []string {
-	remarks := slices.Clone(p.typos)
+	var missing []string
 	for _, who := range p.selectors() {
 		for _, s := range who {
 			if !s.isMissing() {
@@ -22,10 +24,10 @@ func (p *Policy) Remarks() []string {
 			if typo := typoIn(s.value); typo != "" {
 				remark += ". It " + typo
 			}
-			remarks = append(remarks, remark)
+			missing = append(missing, remark)
 		}
 	}
-	return append(remarks, p.hiddenRules()...)
+	return slices.Concat(yamldoc.Warnings(p.file, p.typos), yamldoc.Warnings(p.file, missing), p.hiddenRules())
 }
 
 // The functions below detect probable typos in patterns, which would silently disable a deny rule.

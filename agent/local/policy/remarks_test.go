@@ -75,3 +75,11 @@ func TestATypoIsAnErrorIfALaterRuleAllowsMore(t *testing.T) {
 		}
 	}
 }
+
+func TestWarningsAreCappedAndHaveNoSecret(t *testing.T) {
+	p := parsed(t, "rules:\n"+strings.Repeat("- {who: [pod:rlk1:secretsecret, user:rlt_secretsecret], may: read}\n", 50))
+	remarks := p.WithIDs(map[Name]ID{{Name: "rlt_secretsecret"}: {}}).Remarks()
+	if len(remarks) != 33 || remarks[10] != "/etc/policy.yaml: and 40 more such warnings" || strings.Contains(strings.Join(remarks, ""), "secret") {
+		t.Errorf("got %q", remarks)
+	}
+}

@@ -154,6 +154,13 @@ func TestFileMistakesAreToldTogether(t *testing.T) {
 	}
 }
 
+func TestWarningsHaveNoSecret(t *testing.T) {
+	_, _, errs := try(nil, "", "config", "check", "--config", written(t, "expect: 1\nmetrics-locks: {a: 'jobs/*;rlt_secretsecret'}\n"))
+	if !strings.Contains(errs, "is taken literally") || strings.Contains(errs, "secretsecret") {
+		t.Errorf("got %q", errs)
+	}
+}
+
 // Settings that a flag overrides keep the flag's value. The file's value is only checked.
 func TestCoveredSettingsAreOnlyLookedAt(t *testing.T) {
 	path := written(t, "expect: 3\njoin: [b]\nelection-timeout: 9s\n")

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/raftlock/raftlock/agent/daemon/datadir"
+	"github.com/raftlock/raftlock/internal/yamldoc"
 )
 
 // resolvePaths expands "~" and resolves relative paths in all path settings.
@@ -124,7 +125,7 @@ func (f *flags) absolutePath(name, file, path string) (string, error) {
 }
 
 func (f *flags) addWarning(format string, args ...any) {
-	f.warnings = append(f.warnings, fmt.Sprintf(format, args...))
+	f.warnings = append(f.warnings, yamldoc.WithoutSecrets(fmt.Sprintf(format, args...)))
 }
 
 // homePath replaces "~" or "$HOME" at the beginning of a path by the home directory. A
