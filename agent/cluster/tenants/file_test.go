@@ -79,6 +79,7 @@ func TestParseRefuses(t *testing.T) {
 		in("a: {locks: [[a/]]}"):         "expected one value",
 		in("a:\n  b: {locks: a/b/}"):     `f:3: b: the prefix "a/b/" of b overlaps "a/" of a`,
 		in("ab:\n  b: {locks: a}"):       `the prefix "a" of b overlaps "ab/" of ab`,
+		in("a: {quotas: {memory: 16m}}"): `"16m" means thousandths of a byte`,
 		in("a: {quotas: {memory: 16}}"):  `memory: "16" is not a size`,
 		in("a: {quotas: {sidecars: 0}}"): "sidecars: the quota 0",
 
