@@ -72,8 +72,13 @@ func (w *Walker) Err() error { return Join(w.path, w.errs) }
 
 // Join returns an error with a line for each of a file's first mistakes, or nil. It hides secrets.
 func Join(path string, errs []error) error {
-	if more := len(errs) - errorsMax; more > 0 {
-		errs = append(slices.Clone(errs[:errorsMax]), fmt.Errorf("%s: and %d more", path, more))
+	if len(errs) > errorsMax {
+		rest := omitted{path: path}
+		for _, err := range errs[errorsMax:] {
+			earlier, _ := errors.AsType[omitted](err) // if errs has the lines of another Join
+			rest.count += max(1, earlier.count)
+		}
+		errs = append(slices.Clone(errs[:errorsMax]), rest)
 	}
 	err := errors.Join(errs...)
 	if err != nil && secret.MatchString(err.Error()) {
@@ -81,6 +86,14 @@ func Join(path string, errs []error) error {
 	}
 	return err
 }
+
+// omitted is the line that counts the mistakes that are not shown.
+type omitted struct {
+	path  string
+	count int
+}
+
+func (o omitted) Error() string { return fmt.Sprintf("%s: and %d more", o.path, o.count) }
 
 // Warnings returns a file's first warnings, and a line that counts the others. It hides secrets.
 func Warnings(path string, all []string) (first []string) {

@@ -42,3 +42,10 @@ func TestInvalidValuesAreCapped(t *testing.T) {
 		t.Errorf("got %s", stderr)
 	}
 }
+
+func TestOmittedErrorsOfAPolicyAreCounted(t *testing.T) {
+	file := written(t, "rules:\n"+strings.Repeat("- {who: x, may: take}\n", 30))
+	if _, _, stderr := try(nil, "", "config", "check", "--expect", "1", "--policy-file", file); !strings.Contains(stderr, "and 20 more") {
+		t.Errorf("got %s", stderr)
+	}
+}
