@@ -22,6 +22,13 @@ import (
 // listMax is how many locks ls prints without --all.
 const listMax = 1000
 
+// Sizes of the pages that ls asks for. An agent returns at most pageMax locks at once. Without pageMin, a
+// small --limit would need very many pages if --user, --held or --expiring drops most locks.
+const (
+	pageMin = 100
+	pageMax = 1000
+)
+
 // listing is the command ls with its flags.
 type listing struct {
 	*global
@@ -54,6 +61,9 @@ A name with invisible characters or outer spaces is shown as $'...', which bash 
 				return exit(exitcode.Usage, err)
 			}
 			f.Metadata = ls.metadata.mergeAndWarn(cmd, nil)
+			if ls.all || ls.byUser {
+				ls.limit = math.MaxInt
+			}
 			show := ls.showLocks
 			if ls.byUser {
 				show = ls.showUsers
@@ -93,14 +103,18 @@ func (ls *listing) check(cmd *cobra.Command) error {
 // it is the last value.
 func (ls *listing) locks(ctx context.Context, c *raftlock.Client) iter.Seq2[raftlock.LockInfo, error] {
 	return func(yield func(raftlock.LockInfo, error) bool) {
-		for f := ls.filter; ; {
+		for f, wanted := ls.filter, ls.limit; ; {
+			f.Limit = min(max(wanted, pageMin), pageMax)
 			page, err := ls.page(ctx, c, f)
 			if err != nil {
 				yield(raftlock.LockInfo{}, err)
 				return
 			}
 			for _, l := range page.Locks {
-				if slices.ContainsFunc(holders(l), ls.wants) && !yield(l, nil) {
+				if !slices.ContainsFunc(holders(l), ls.wants) {
+					continue
+				}
+				if wanted--; !yield(l, nil) {
 					return
 				}
 			}
@@ -142,9 +156,6 @@ func holders(l raftlock.LockInfo) []raftlock.Holder {
 
 func (ls *listing) showLocks(cmd *cobra.Command, matching iter.Seq2[raftlock.LockInfo, error]) error {
 	locks, limit := []raftlock.LockInfo{}, ls.limit
-	if ls.all {
-		limit = math.MaxInt
-	}
 	for l, err := range matching {
 		if err != nil {
 			return err

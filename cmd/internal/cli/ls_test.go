@@ -2,14 +2,19 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
@@ -32,22 +37,30 @@ func (a twoPages) List(ctx context.Context, r *raftlockv1.ListRequest) (*raftloc
 	return &raftlockv1.ListResponse{Next: "first"}, nil
 }
 
-func TestEachPageHasTheWholeTimeout(t *testing.T) {
-	t.Parallel()
+// serveLists serves an agent until the test ends, and returns its socket.
+func serveLists(t *testing.T, agent raftlockv1.RaftLockServer) string {
+	t.Helper()
 	dir, err := os.MkdirTemp("", "rl") // short: socket paths have a length limit
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer os.RemoveAll(dir)
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	socket := filepath.Join(dir, "s")
 	l, err := net.Listen("unix", socket)
 	if err != nil {
 		t.Fatal(err)
 	}
-	agent, server := twoPages{deadlines: make(chan time.Time, 2)}, grpc.NewServer()
+	server := grpc.NewServer()
 	raftlockv1.RegisterRaftLockServer(server, agent)
 	go func() { _ = server.Serve(l) }()
-	defer server.Stop()
+	t.Cleanup(server.Stop)
+	return socket
+}
+
+func TestEachPageHasTheWholeTimeout(t *testing.T) {
+	t.Parallel()
+	agent := twoPages{deadlines: make(chan time.Time, 2)}
+	socket := serveLists(t, agent)
 
 	began := time.Now()
 	if code, out, errs := typed("ls", "--all", "--timeout", "1m", "--socket", socket); code != 0 || !strings.Contains(out, "last") {
@@ -56,5 +69,56 @@ func TestEachPageHasTheWholeTimeout(t *testing.T) {
 	<-agent.deadlines
 	if last := (<-agent.deadlines).Sub(began); last < time.Minute+firstPageTakes {
 		t.Errorf("the second page had to come within %v of the start", last)
+	}
+}
+
+// threePages fills three pages with as many locks as each request asks for, and refuses a fourth.
+type threePages struct {
+	raftlockv1.UnimplementedRaftLockServer
+	mu    sync.Mutex
+	sizes []uint32
+}
+
+func (a *threePages) List(_ context.Context, r *raftlockv1.ListRequest) (*raftlockv1.ListResponse, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.sizes) == 3 {
+		return nil, status.Error(codes.PermissionDenied, "no fourth page")
+	}
+	a.sizes = append(a.sizes, r.GetLimit())
+	page := &raftlockv1.ListResponse{}
+	for i := range r.GetLimit() {
+		page.Next = fmt.Sprintf("%d/%04d", len(a.sizes), i)
+		page.Locks = append(page.Locks, &raftlockv1.LockInfo{Name: page.Next})
+	}
+	return page, nil
+}
+
+func TestLsAsksForPagesThatFitItsLimit(t *testing.T) {
+	t.Parallel()
+	for flags, want := range map[string][]uint32{
+		"--limit 1":               {100},
+		"--limit 1 --user nobody": {100, 100, 100},
+		"--limit 1500":            {1000, 500, 100},
+		"--all":                   {1000, 1000, 1000},
+		"--by-user":               {1000, 1000, 1000},
+	} {
+		agent := &threePages{}
+		typed(append([]string{"ls", "--socket", serveLists(t, agent)}, strings.Fields(flags)...)...)
+		agent.mu.Lock()
+		if !slices.Equal(agent.sizes, want) {
+			t.Errorf("%s: pages of %v locks, want %v", flags, agent.sizes, want)
+		}
+		agent.mu.Unlock()
+	}
+}
+
+func TestLsPrintsNothingIfALaterPageFails(t *testing.T) {
+	t.Parallel()
+	for _, format := range []string{"--json=false", "--json", "--long", "--by-user"} {
+		code, out, errs := typed("ls", "--all", format, "--socket", serveLists(t, &threePages{}))
+		if code == 0 || out != "" || !strings.Contains(errs, "no fourth page") {
+			t.Errorf("%s: status %d, %d bytes of output, error %q", format, code, len(out), errs)
+		}
 	}
 }
