@@ -2,28 +2,60 @@ package cli
 
 import (
 	"bufio"
-	"cmp"
+	"bytes"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"unicode"
+	"unicode/utf8"
 
 	"golang.org/x/text/width"
 )
 
-// longTable is a table with any number of rows. A tabwriter alone makes several writes for each cell.
+// longTable aligns lines of cells that tabs separate. All lines belong to one table, and those without tabs are
+// printed as they are. It keeps only the text in memory; a tabwriter needs several times as much.
 type longTable struct {
-	*tabwriter.Writer
-	out *bufio.Writer
+	bytes.Buffer
+	out io.Writer
+	// omitLast leaves out the last column.
+	omitLast bool
 }
 
-func newLongTable(w io.Writer) longTable {
-	out := bufio.NewWriter(w)
-	return longTable{tabwriter.NewWriter(out, 0, 0, 2, ' ', 0), out}
-}
+func newLongTable(w io.Writer) *longTable { return &longTable{out: w} }
 
 // Flush writes the table.
-func (t longTable) Flush() error { return cmp.Or(t.Writer.Flush(), t.out.Flush()) }
+func (t *longTable) Flush() error {
+	const gap = 2
+	tab := []byte("\t")
+	var widths []int
+	for line := range bytes.Lines(t.Bytes()) {
+		cell, rest, more := bytes.Cut(line, tab)
+		for column := 0; more; column++ {
+			if column == len(widths) {
+				widths = append(widths, 0)
+			}
+			widths[column] = max(widths[column], utf8.RuneCount(cell))
+			cell, rest, more = bytes.Cut(rest, tab)
+		}
+	}
+	out := bufio.NewWriterSize(t.out, 64<<10) // it keeps its first error, and Flush returns it
+	for line := range bytes.Lines(t.Bytes()) {
+		line = bytes.TrimSuffix(line, []byte("\n"))
+		if last := bytes.LastIndex(line, tab); t.omitLast && last >= 0 {
+			line = line[:last]
+		}
+		cell, rest, more := bytes.Cut(line, tab)
+		for column := 0; more; column++ {
+			_, _ = out.Write(cell)
+			for range widths[column] + gap - utf8.RuneCount(cell) {
+				_ = out.WriteByte(' ')
+			}
+			cell, rest, more = bytes.Cut(rest, tab)
+		}
+		_, _ = out.Write(cell)
+		_ = out.WriteByte('\n')
+	}
+	return out.Flush()
+}
 
 // cells returns the width of text in terminal columns: a wide character such as 漢 takes two, and a
 // combining accent none.

@@ -7,7 +7,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -168,51 +167,6 @@ func plainLease(l raftlock.LockInfo, h raftlock.Holder) string {
 		line += ", owner " + quoteName(h.Owner)
 	}
 	return line + "\n"
-}
-
-// printLong prints each lock as printLock does, with an empty line between two of them.
-func printLong(w io.Writer, locks []raftlock.LockInfo) error {
-	for i, l := range locks {
-		if i > 0 {
-			if _, err := fmt.Fprintln(w); err != nil {
-				return err
-			}
-		}
-		if err := printLock(w, l); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// printLocks prints a table. At a terminal it ends with the column USER, if a holder's name does not
-// tell its user. Scripts always get the same columns.
-func printLocks(w io.Writer, locks []raftlock.LockInfo) error {
-	t := newLongTable(w)
-	withUser := isTerminal(w) && slices.ContainsFunc(locks, func(l raftlock.LockInfo) bool { return otherUser(l.Owner, l.User) != "" })
-	row := func(cells ...string) {
-		if !withUser {
-			cells = cells[:len(cells)-1]
-		}
-		fmt.Fprintln(t, strings.Join(cells, "\t"))
-	}
-	row("NAME", "HOLDER", "TOKEN", "WAITERS", "AGENT", "TTL", "STATE", "USER")
-	for _, l := range locks {
-		owner, token, agent, ttl, state := "-", "-", "-", "-", "free"
-		if l.Held {
-			owner, token, agent, ttl, state = plain(who(l.Owner, l.Session, "")), strconv.FormatUint(l.Token, 10), cmp.Or(plain(agentOf(l)), "-"), l.TTL.String(), "held"
-		}
-		switch {
-		case l.Revoked:
-			state = "revoked"
-		case isKept(l):
-			state = "kept"
-		case l.Held:
-			state = cmp.Or(severalText(l), state)
-		}
-		row(quoteName(l.Name), owner, token, strconv.FormatUint(l.Waiters, 10), agent, ttl, state, cmp.Or(plain(l.User), "-"))
-	}
-	return t.Flush()
 }
 
 // agentOf returns the agent of a lock's holder. For a plain lock, that is where it was taken.

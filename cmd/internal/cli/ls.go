@@ -155,24 +155,31 @@ func holders(l raftlock.LockInfo) []raftlock.Holder {
 }
 
 func (ls *listing) showLocks(cmd *cobra.Command, matching iter.Seq2[raftlock.LockInfo, error]) error {
-	locks, limit := []raftlock.LockInfo{}, ls.limit
+	format, shown := ls.format(cmd.OutOrStdout()), 0
 	for l, err := range matching {
 		if err != nil {
 			return err
 		}
-		if len(locks) == limit {
-			_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock: there are more than %d locks; use --all to list them all, --after for the next page, or a prefix\n", limit)
+		if shown == ls.limit {
+			_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock: there are more than %d locks; use --all to list them all, --after for the next page, or a prefix\n", ls.limit)
 			break
 		}
-		locks = append(locks, l)
+		if err := format.add(l); err != nil {
+			return err
+		}
+		shown++
 	}
+	return format.flush()
+}
+
+func (ls *listing) format(w io.Writer) lockFormat {
 	switch {
 	case ls.json:
-		return printJSON(cmd.OutOrStdout(), locks)
+		return &jsonLocks{out: w}
 	case ls.long:
-		return printLong(cmd.OutOrStdout(), locks)
+		return &longLocks{out: w}
 	}
-	return printLocks(cmd.OutOrStdout(), locks)
+	return newLockTable(w)
 }
 
 // userHolds is a row of --by-user. Plain and Kept are among Holds.
