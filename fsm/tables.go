@@ -21,7 +21,7 @@ type tables struct {
 	extrasCount int
 	// longCount is the number of requests for which extras.isLong is true.
 	longCount int
-	// keys is nil in a View, because concurrent readers cannot share search keys.
+	// keys is nil in a shared View, because concurrent readers cannot share search keys.
 	keys *keys
 }
 

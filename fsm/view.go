@@ -260,6 +260,7 @@ func (v *View) List(f Filter) (page []LockInfo, next string) {
 		limit = listDefault
 	}
 	limit = min(limit, listMax)
+	v = v.withOwnKeys()
 	scanned, bytes, last := 0, 0, f.After
 	walk := v.locksFrom
 	if f.Contested {
@@ -285,6 +286,13 @@ func (v *View) List(f Filter) (page []LockInfo, next string) {
 		return true
 	})
 	return page, next
+}
+
+// withOwnKeys returns a copy of the view for one goroutine. Its searches allocate no keys.
+func (v *View) withOwnKeys() *View {
+	own := *v
+	own.keys = &keys{}
+	return &own
 }
 
 // locksFrom calls f for the locks from a name on, sorted by name, until f returns false.
