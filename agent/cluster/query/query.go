@@ -3,6 +3,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"strings"
@@ -84,9 +85,9 @@ func From(view *fsm.View, q *linkpb.Query) *linkpb.QueryAnswer {
 func filter(q *linkpb.ListLocks) fsm.Filter {
 	f := fsm.Filter{
 		Prefix: q.Prefix, Pattern: q.Pattern, Owner: q.Owner, Contested: q.Contested,
-		Metadata: q.Metadata, After: q.After, Limit: int(q.Limit),
+		Metadata: q.Metadata, After: q.After, Limit: int(cmp.Or(q.Limit, locksMax)),
 	}
-	if q.People && (f.Limit == 0 || f.Limit > locksWithPeopleMax) {
+	if q.People && f.Limit > locksWithPeopleMax {
 		f.Limit = locksWithPeopleMax
 	}
 	return f
@@ -127,6 +128,8 @@ func lockInfo(i fsm.LockInfo, view *fsm.View) *linkpb.LockInfo {
 }
 
 const (
+	// locksMax is the size of a page if the caller gives none. The API promises the maximum.
+	locksMax = 1000
 	// peopleMax limits the holders, and the waiters, in the answer about one lock.
 	peopleMax = 1000
 	// A list with holders and waiters shows at most peopleInListMax of each per lock, and
