@@ -45,6 +45,23 @@ def test_gevent(agent, first):
     assert outputs(process) == ("False\n", "")
 
 
+FORK = """
+import os, select
+client = raftlock.Client(sys.argv[1])
+held = client.lock("greenlets/fork", timeout=50)
+session = held._session
+if (child := os.fork()) == 0:
+    os._exit(0 if session.core.ended.wait(50) else 1)
+print(os.waitpid(child, 0)[1], select.select([session._sender.fd], [], [], 0)[0], held.valid())
+client.close()
+"""
+
+
+def test_a_fork_under_gevent_leaves_the_parent_idle(agent):
+    """The session's threads end in the child. That must not wake the parent's, which would then spin."""
+    assert outputs(script(PATCH + IMPORTS + FORK, agent.socket))[0] == "0 [] True\n"
+
+
 APPLICATION = """
 import os, raftlock
 
