@@ -2276,7 +2276,10 @@ type WatchLocks struct {
 	// Return the changes after this position. If unset, return only the current position.
 	After *Position `protobuf:"bytes,1,opt,name=after,proto3" json:"after,omitempty"`
 	// In place of after: return at once the changes up to and including this position, newest first.
-	UpTo          *Position `protobuf:"bytes,2,opt,name=up_to,json=upTo,proto3" json:"up_to,omitempty"`
+	UpTo *Position `protobuf:"bytes,2,opt,name=up_to,json=upTo,proto3" json:"up_to,omitempty"`
+	// Only the changes of locks with one of these prefixes are needed. Empty: all are. The leader may
+	// send others too.
+	Prefixes      [][]byte `protobuf:"bytes,3,rep,name=prefixes,proto3" json:"prefixes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2321,6 +2324,13 @@ func (x *WatchLocks) GetAfter() *Position {
 func (x *WatchLocks) GetUpTo() *Position {
 	if x != nil {
 		return x.UpTo
+	}
+	return nil
+}
+
+func (x *WatchLocks) GetPrefixes() [][]byte {
+	if x != nil {
+		return x.Prefixes
 	}
 	return nil
 }
@@ -6622,11 +6632,12 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x06people\x18\x02 \x01(\bR\x06people\x12\x14\n" +
 	"\x05brief\x18\x03 \x01(\bR\x05brief\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x14\n" +
-	"\x05owner\x18\x05 \x01(\tR\x05owner\"o\n" +
+	"\x05owner\x18\x05 \x01(\tR\x05owner\"\x8b\x01\n" +
 	"\n" +
 	"WatchLocks\x120\n" +
 	"\x05after\x18\x01 \x01(\v2\x1a.raftlock.link.v1.PositionR\x05after\x12/\n" +
-	"\x05up_to\x18\x02 \x01(\v2\x1a.raftlock.link.v1.PositionR\x04upTo\"8\n" +
+	"\x05up_to\x18\x02 \x01(\v2\x1a.raftlock.link.v1.PositionR\x04upTo\x12\x1a\n" +
+	"\bprefixes\x18\x03 \x03(\fR\bprefixes\"8\n" +
 	"\bPosition\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\"\xf3\x01\n" +

@@ -38,7 +38,7 @@ var decisions = []struct{ why, fields string }{
 		"Acquire: try priority metadata; Pair: key value; Terms: mode permits least_nanos; PlainAcquire: owner ttl_nanos request_id priority metadata;" +
 			"SolePlainTake: acquire_id; PlainRenew: owner token ttl_nanos; PlainRelease: owner token; PlainCancel: owner request_id; Revoke: token now; Reclaim: holder token how reason until"},
 	{"concerns only this link, and is paced",
-		"Beat: number except; Propose: id trace since again acquire_id by_token unsure exited; Trace: traceparent tracestate; Query: id stale upkeep; GetLock: people brief token owner; WatchLocks: after up_to;" +
+		"Beat: number except; Propose: id trace since again acquire_id by_token unsure exited; Trace: traceparent tracestate; Query: id stale upkeep; GetLock: people brief token owner; WatchLocks: after up_to prefixes;" +
 			"ListLocks: pattern owner contested metadata after limit people; ListSessions: not_incarnation after limit"},
 
 	{"the tenant may know the cluster's leader, and its own entry",

@@ -7,6 +7,10 @@
 // on the host is watching, and buffers the changes. Each watcher reads that buffer at its own
 // speed. A watcher that falls behind the buffer is told so, and must list the current holds again.
 //
+// A change wakes only the watchers that have a prefix of its lock. The long poll names the host's
+// prefixes, so the leader sends no changes of other locks, but only its position now and then. A leader
+// may ignore the prefixes. A watcher that resumes from before it joined may have to ask the leader itself.
+//
 // A replica also keeps the time of each change, and can be read backwards, for "raftlock history".
 //
 // Goroutines: a Hub has one while anybody watches. Close ends it and waits for it.

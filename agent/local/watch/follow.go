@@ -1,10 +1,6 @@
 package watch
 
-import (
-	"math"
-
-	"github.com/raftlock/raftlock/fsm"
-)
+import "github.com/raftlock/raftlock/fsm"
 
 // follower gets the changes of each applied entry. It must not block, or keep the slice.
 type follower func(index uint64, unixNanos int64, changes []fsm.Change)
@@ -48,7 +44,10 @@ func (r *Replica) Only(has func(lock string) bool) (part *Replica, stop func()) 
 	if from.Number > 0 { // the first changes of this entry are gone, so the others cannot be numbered
 		from = Position{Index: from.Index + 1}
 	}
-	past := r.log.after(from, math.MaxInt)
+	var past []placed[fsm.Change]
+	for i := r.log.firstAfter(from); i < len(r.log.changes); i++ {
+		past = append(past, r.log.at(i))
+	}
 	r.log.mu.Unlock()
 	part.log.Restart(from)
 	part.log.since = since

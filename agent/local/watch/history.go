@@ -4,7 +4,7 @@ import "github.com/raftlock/raftlock/link/linkpb"
 
 // history returns a page of the changes up to p, newest first. A reader that began with the oldest
 // change would lose the race against a busy cluster, which discards that change first.
-func (r *Replica) history(p Position) *linkpb.LockChanges {
+func (r *Replica) history(p Position, prefixes []string) *linkpb.LockChanges {
 	changes, since, ok := r.log.UpTo(p, PageMax+1)
 	out := &linkpb.LockChanges{Missed: !ok}
 	if len(changes) > PageMax {
@@ -13,6 +13,9 @@ func (r *Replica) history(p Position) *linkpb.LockChanges {
 	}
 	out.SinceUnixNanos = &since
 	for _, c := range changes {
+		if !selects(prefixes, c.change.Lock) {
+			continue
+		}
 		f := frame(c.at, c.change)
 		f.UnixNanos, f.Identity = c.time, c.change.Identity
 		out.Changes = append(out.Changes, f)

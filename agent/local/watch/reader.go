@@ -8,26 +8,32 @@ import (
 
 // Reader reads the changes for one watcher. It must not be used concurrently.
 type Reader struct {
-	hub  *Hub
-	log  *frameLog
-	done func()
-	at   Position
+	hub    *Hub
+	log    *frameLog
+	done   func()
+	prefix string
+	at     Position
+	// sparse is the position up to which the hub's buffer may lack this reader's changes.
+	sparse Position
+	// target is the position that CatchUp has returned.
+	target Position
 	// lost is true if the requested start position is beyond the leader's log.
 	lost bool
 }
 
-// Reader returns a reader that begins after a position. If after is nil, it begins now. ctx limits
-// only how long Reader waits for a leader. Close must follow.
-func (h *Hub) Reader(ctx context.Context, after *Position) (*Reader, error) {
-	now, err := h.changes(ctx, nil) // without a leader, this fails like any other read
+// Reader returns a reader of the locks with a prefix, which begins after a position. If after is nil, it
+// begins at a recent position. ctx limits only how long Reader waits for a leader. Close must follow.
+func (h *Hub) Reader(ctx context.Context, prefix string, after *Position) (*Reader, error) {
+	now, err := h.changes(ctx, &linkpb.WatchLocks{}) // without a leader, this fails like any other read
 	if err != nil {
 		return nil, err
 	}
-	log, done, err := h.watch(ctx)
+	log, done, err := h.watch(ctx, prefix)
 	if err != nil {
 		return nil, err
 	}
-	r := &Reader{hub: h, log: log, done: done, at: log.Last()}
+	r := &Reader{hub: h, log: log, done: done, prefix: prefix}
+	r.sparse, r.at = log.bounds()
 	if after != nil && after.Index > now.Applied {
 		r.lost = true // otherwise the reader would silently skip all changes up to that position
 	} else if after != nil {
@@ -42,9 +48,9 @@ func (r *Reader) Close() { r.done() }
 // At returns the position up to which the reader has returned all changes.
 func (r *Reader) At() Position { return r.at }
 
-// Next returns the next changes. It waits for some until ctx ends. If missed is true, some changes
-// were discarded. The reader then continues from the latest change, and its watcher must list the
-// current holds again.
+// Next returns the next changes, which may be none, or include those of other locks. It waits until
+// ctx ends. If missed is true, some changes were discarded. The reader then continues from the latest
+// change, and its watcher must list the current holds again.
 func (r *Reader) Next(ctx context.Context) (changes []*linkpb.LockChange, missed bool, err error) {
 	if r.lost {
 		r.lost = false
@@ -53,12 +59,20 @@ func (r *Reader) Next(ctx context.Context) (changes []*linkpb.LockChange, missed
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.hub.open, cancel)()
-	found, next, ok := r.log.After(ctx, r.at, PageMax)
+	prefixes := []string{r.prefix}
+	if r.at.Before(r.target) {
+		prefixes = nil // any change brings the reader closer
+	}
+	var found []placed[*linkpb.LockChange]
+	next, ok := r.at, false
+	if !r.at.Before(r.sparse) {
+		found, next, ok = r.log.After(ctx, r.at, prefixes)
+	}
 	if r.hub.open.Err() != nil {
 		return nil, false, ErrClosed
 	}
 	if successor := r.log.next(); successor != nil {
-		r.log, r.at = successor, successor.Last()
+		r.log, r.at, r.sparse, r.target = successor, successor.Last(), Position{}, Position{}
 		return nil, true, nil
 	}
 	for _, c := range found {
@@ -66,7 +80,7 @@ func (r *Reader) Next(ctx context.Context) (changes []*linkpb.LockChange, missed
 	}
 	if !ok {
 		// The hub's buffer does not go back that far, but the leader's may.
-		older, err := r.hub.changes(ctx, r.at.frame())
+		older, err := r.hub.changes(ctx, &linkpb.WatchLocks{After: r.at.frame()})
 		if err != nil {
 			return nil, false, err
 		}
@@ -79,11 +93,14 @@ func (r *Reader) Next(ctx context.Context) (changes []*linkpb.LockChange, missed
 	return changes, missed, nil
 }
 
-// Now returns the position of the newest change that the leader has made.
-func (h *Hub) Now(ctx context.Context) (Position, error) {
-	now, err := h.changes(ctx, nil)
+// CatchUp returns the position of the newest change that the leader has made. Until the reader is
+// there, Next does not wait for its own locks to change.
+func (r *Reader) CatchUp(ctx context.Context) (Position, error) {
+	now, err := r.hub.changes(ctx, &linkpb.WatchLocks{})
 	if err != nil {
 		return Position{}, err
 	}
-	return PositionOf(now.Position), nil
+	r.target = PositionOf(now.Position)
+	r.hub.hurry()
+	return r.target, nil
 }

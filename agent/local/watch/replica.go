@@ -10,6 +10,14 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
+// A long poll that names prefixes is also answered lagMax after it began, and after every lagChangesMax
+// changes. So a hub whose locks are quiet keeps a recent position, from which the next leader can go
+// on, even if that has restarted or has discarded many changes.
+const (
+	lagMax        = time.Second
+	lagChangesMax = logMax / 8
+)
+
 // Replica keeps the newest changes of one replica of the state. It implements
 // consensus.Changes.
 type Replica struct {
@@ -19,11 +27,13 @@ type Replica struct {
 
 	mu        sync.Mutex // held while an entry is added, so that a new follower misses none
 	followers map[*follower]struct{}
+	lag       int // counts the changes since all long polls were last answered
 }
 
 // NewReplica returns a Replica for an empty state.
 func NewReplica() *Replica {
-	return &Replica{log: newChangeLog[fsm.Change](Position{}), followers: map[*follower]struct{}{}}
+	lockOf := func(c fsm.Change) string { return c.Lock }
+	return &Replica{log: newChangeLog(Position{}, lockOf), followers: map[*follower]struct{}{}}
 }
 
 // Applied adds the changes that an entry has made.
@@ -40,6 +50,10 @@ func (r *Replica) add(index uint64, unixNanos int64, changes []fsm.Change) {
 	defer r.mu.Unlock()
 	r.applied.Store(index)
 	r.log.Add(changes, unixNanos, func(i int) Position { return Position{Index: index, Number: uint64(i) + 1} })
+	if r.lag += len(changes); r.lag >= lagChangesMax {
+		r.lag = 0
+		r.log.wakeAll()
+	}
 	for f := range r.followers {
 		(*f)(index, unixNanos, changes)
 	}
@@ -71,7 +85,7 @@ func (r *Replica) Restored(index uint64) {
 // Answer serves a hub's long poll, or a page of the history.
 func (r *Replica) Answer(ctx context.Context, q *linkpb.WatchLocks) *linkpb.LockChanges {
 	if q.UpTo != nil {
-		return r.history(PositionOf(q.UpTo))
+		return r.history(PositionOf(q.UpTo), prefixesOf(q))
 	}
 	if q.After == nil {
 		return &linkpb.LockChanges{Applied: r.applied.Load(), Position: r.log.Last().frame()}
@@ -81,9 +95,13 @@ func (r *Replica) Answer(ctx context.Context, q *linkpb.WatchLocks) *linkpb.Lock
 		// lost the newest entries.
 		return &linkpb.LockChanges{Position: r.log.Last().frame(), Missed: true}
 	}
-	ctx, cancel := context.WithTimeout(ctx, waitMax)
+	wait := waitMax
+	if len(q.Prefixes) > 0 {
+		wait = lagMax
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	changes, next, ok := r.log.After(ctx, PositionOf(q.After), PageMax)
+	changes, next, ok := r.log.After(ctx, PositionOf(q.After), prefixesOf(q))
 	out := make([]*linkpb.LockChange, len(changes))
 	for i, c := range changes {
 		out[i] = frame(c.at, c.change)

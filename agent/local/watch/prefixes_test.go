@@ -1,0 +1,310 @@
+package watch
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlock/raftlock/internal/sleep"
+	"github.com/raftlock/raftlock/link/linkpb"
+)
+
+// host is a hub, its leader, and every lock that has changed there: entry i+1 has changed locks[i].
+type host struct {
+	*Hub
+	leader atomic.Pointer[Replica]
+	locks  []string
+	// polls counts the requests to the leader, and open those that it has not answered yet.
+	polls, open atomic.Int32
+	// delay is how many nanoseconds an answer takes to arrive. While cut is true, all are lost.
+	delay atomic.Int64
+	cut   atomic.Bool
+}
+
+// newHost returns a host whose leader, like a real one, does not learn that a poll was abandoned.
+func newHost(t *testing.T, ignoresPrefixes bool) *host {
+	h := &host{}
+	h.leader.Store(NewReplica())
+	h.Hub = NewHub(func(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, error) {
+		if ignoresPrefixes {
+			q = &linkpb.Query{Query: &linkpb.Query_Watch{Watch: &linkpb.WatchLocks{After: q.GetWatch().After}}}
+		}
+		h.polls.Add(1)
+		h.open.Add(1)
+		answer := make(chan *linkpb.LockChanges, 1)
+		go func() {
+			defer h.open.Add(-1)
+			answer <- h.leader.Load().Answer(t.Context(), q.GetWatch())
+		}()
+		select {
+		case changes := <-answer:
+			sleep.For(ctx, time.Duration(h.delay.Load()))
+			if h.cut.Load() {
+				return nil, io.EOF
+			}
+			return &linkpb.QueryAnswer{Ok: true, Changes: changes}, nil
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	})
+	t.Cleanup(h.Close)
+	return h
+}
+
+func (h *host) change(lock string) {
+	h.locks = append(h.locks, lock)
+	h.leader.Load().Applied(uint64(len(h.locks)), time.Now(), taken(lock))
+}
+
+// elect replaces the leader by one that has only the changes after an entry. The running poll is lost.
+func (h *host) elect(after int) {
+	next := NewReplica()
+	next.Restored(uint64(after - 1))
+	for i := after - 1; i < len(h.locks); i++ {
+		next.Applied(uint64(i+1), time.Now(), taken(h.locks[i]))
+	}
+	h.cut.Store(true)
+	h.leader.Swap(next).log.wakeAll()
+	synctest.Wait()
+	h.cut.Store(false)
+	time.Sleep(retryPause)
+}
+
+// listener is a watcher that notes the entries of its locks.
+type listener struct {
+	prefix  string
+	after   int
+	heard   []int
+	wakeups int
+	stop    context.CancelFunc
+}
+
+func (h *host) listen(t *testing.T, prefix string, after int) *listener {
+	ctx, stop := context.WithCancel(t.Context())
+	l := &listener{prefix: prefix, after: after, stop: stop}
+	r, err := h.Reader(ctx, prefix, &Position{Index: uint64(after), Number: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		defer r.Close()
+		for ; ; l.wakeups++ {
+			changes, missed, err := r.Next(ctx)
+			if missed {
+				t.Errorf("the watcher of %q has missed changes", prefix)
+			}
+			if err != nil {
+				return
+			}
+			for _, c := range changes {
+				if strings.HasPrefix(c.Lock, prefix) {
+					l.heard = append(l.heard, int(c.Position.Index))
+				}
+			}
+		}
+	}()
+	return l
+}
+
+func randomName(rng *rand.Rand, size int) string {
+	name := make([]byte, size)
+	for i := range name {
+		name[i] = "abcd"[rng.IntN(4)]
+	}
+	return string(name)
+}
+
+// Watchers come, resume from old positions and leave. Each hears what a plain filter selects, as soon as
+// the link allows.
+func TestWatchersHearWhatAFilterSelects(t *testing.T) {
+	for seed := range uint64(12) {
+		synctest.Test(t, func(t *testing.T) {
+			rng, h := rand.New(rand.NewPCG(seed, 0)), newHost(t, seed%4 == 3)
+			delay := time.Duration(seed%3) * time.Millisecond
+			h.delay.Store(int64(delay))
+			var all []*listener
+			for range 60 {
+				for range rng.IntN(1 + int(seed)) {
+					all = append(all, h.listen(t, randomName(rng, 2+rng.IntN(4)), max(0, len(h.locks)-rng.IntN(60))))
+				}
+				for range rng.IntN(3) {
+					time.Sleep(time.Duration(rng.Int64N(int64(2 * lagMax))))
+					for range rng.IntN(20) {
+						h.change(randomName(rng, 1+rng.IntN(5)))
+					}
+				}
+				time.Sleep(3 * delay)
+				synctest.Wait()
+				for _, l := range all {
+					var want []int
+					for i := l.after; i < len(h.locks); i++ {
+						if strings.HasPrefix(h.locks[i], l.prefix) {
+							want = append(want, i+1)
+						}
+					}
+					if !slices.Equal(l.heard, want) {
+						t.Fatalf("seed %d: the watcher of %q heard %v, want %v", seed, l.prefix, l.heard, want)
+					}
+				}
+				if len(all) > 0 && rng.IntN(2) == 0 {
+					all[0].stop()
+					all = all[1:]
+				}
+			}
+		})
+	}
+}
+
+func TestOtherLocksWakeNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t, false)
+		var all []*listener
+		for i := range 3 * prefixesMax {
+			all = append(all, h.listen(t, fmt.Sprintf("quiet/%d/", i), 0))
+		}
+		time.Sleep(settleTime)
+		h.polls.Store(0)
+		const changes = logMax + 100 // more than any buffer has
+		for range changes {
+			h.change("busy")
+			synctest.Wait()
+		}
+		h.change("quiet/7/a")
+		synctest.Wait()
+		if polls := h.polls.Load(); polls > changes/lagChangesMax+3 {
+			t.Errorf("%d changes of another lock took %d polls", changes, polls)
+		}
+		if !slices.Equal(all[7].heard, []int{changes + 1}) || all[8].wakeups > 0 {
+			t.Errorf("the lock's watcher heard %v, and another woke %d times", all[7].heard, all[8].wakeups)
+		}
+	})
+}
+
+// The watcher sleeps while the hub's buffer fills with the changes of another watcher.
+func TestSleepingWatcherMissesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t, false)
+		quiet, busy := h.listen(t, "quiet", 0), h.listen(t, "busy", 0)
+		for range logMax + PageMax {
+			h.change("busy")
+			synctest.Wait()
+		}
+		h.change("quiet")
+		synctest.Wait()
+		if len(quiet.heard) != 1 || quiet.wakeups != 1 || len(busy.heard) != logMax+PageMax {
+			t.Errorf("one watcher heard %v in %d wakeups, and the other %d changes", quiet.heard, quiet.wakeups, len(busy.heard))
+		}
+	})
+}
+
+func TestQuietWatcherGoesOnAtTheNextLeader(t *testing.T) {
+	for name, c := range map[string]struct {
+		changes, kept int // of other locks: how many are made, and how many the next leader has
+		pause         time.Duration
+	}{
+		"that has just restarted":    {changes: 50, kept: 12, pause: lagMax / 10},
+		"that has discarded changes": {changes: 2 * logMax, kept: logMax},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h := newHost(t, false)
+				l := h.listen(t, "quiet", 0)
+				time.Sleep(settleTime)
+				for range c.changes {
+					h.change("busy")
+					time.Sleep(c.pause)
+					synctest.Wait()
+				}
+				h.elect(c.changes - c.kept + 1)
+				h.change("quiet")
+				synctest.Wait()
+				if !slices.Equal(l.heard, []int{c.changes + 1}) {
+					t.Errorf("the watcher heard %v", l.heard)
+				}
+			})
+		})
+	}
+}
+
+func TestIdleHubPollsRarely(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t, false)
+		h.listen(t, "quiet", 0)
+		time.Sleep(settleTime)
+		h.change("busy")
+		time.Sleep(2 * lagMax)
+		h.polls.Store(0)
+		time.Sleep(10 * waitMax)
+		if polls := h.polls.Load(); polls > 10 {
+			t.Errorf("%d polls in %v", polls, 10*waitMax)
+		}
+	})
+}
+
+func TestReaderCatchesUpWhileItsLocksAreQuiet(t *testing.T) {
+	// On the slow link, the hub names its prefixes again before it has caught up.
+	for delay, limit := range map[time.Duration]time.Duration{0: 0, settleTime: 6*settleTime + lagMax} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHost(t, false)
+			h.delay.Store(int64(delay))
+			r, err := h.Reader(t.Context(), "quiet", nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer r.Close()
+			time.Sleep(settleTime)
+			h.change("busy")
+			time.Sleep(delay)
+			synctest.Wait()
+			for range 2 * PageMax {
+				h.change("busy")
+			}
+			began := time.Now()
+			now, err := r.CatchUp(t.Context())
+			ctx, cancel := context.WithTimeout(t.Context(), waitMax)
+			defer cancel()
+			for err == nil && r.At().Before(now) {
+				_, _, err = r.Next(ctx)
+			}
+			if err != nil || int(r.At().Index) != len(h.locks) || time.Since(began) > limit {
+				t.Error(err, r.At(), time.Since(began))
+			}
+		})
+	}
+}
+
+// A tenant can send any prefixes.
+func TestPrefixesOfARequestAreBounded(t *testing.T) {
+	long := []byte(strings.Repeat("a", 2*prefixBytesMax))
+	if got := prefixesOf(&linkpb.WatchLocks{Prefixes: [][]byte{long}}); !slices.Equal(got, []string{string(long[:prefixBytesMax])}) {
+		t.Errorf("a long prefix became %q", got)
+	}
+	if got := prefixesOf(&linkpb.WatchLocks{Prefixes: slices.Repeat([][]byte{long}, prefixesMax+1)}); got != nil {
+		t.Errorf("%d prefixes are kept", len(got))
+	}
+}
+
+// The leader allows a tenant's link 16 long polls.
+func TestAbandonedPollsLeaveSlotsFree(t *testing.T) {
+	for _, pause := range []time.Duration{settleTime / 10, settleTime} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHost(t, false)
+			for range 100 {
+				h.listen(t, "quiet", len(h.locks))
+				time.Sleep(pause)
+				h.change("busy")
+				synctest.Wait()
+				if open := h.open.Load(); open > 6 {
+					t.Fatalf("%d polls are open with a new watcher every %v", open, pause)
+				}
+			}
+		})
+	}
+}
