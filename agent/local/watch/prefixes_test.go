@@ -233,6 +233,26 @@ func TestQuietWatcherGoesOnAtTheNextLeader(t *testing.T) {
 	}
 }
 
+// A snapshot may hide changes of any lock, so it must end a poll that names prefixes.
+func TestQuietWatcherIsToldOfASnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t, false)
+		r, err := h.Reader(t.Context(), "quiet", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		time.Sleep(settleTime)
+		h.change("busy")
+		time.AfterFunc(lagMax/10, func() { h.leader.Load().Restored(10) })
+		ctx, cancel := context.WithTimeout(t.Context(), lagMax/2)
+		defer cancel()
+		if changes, missed, err := r.Next(ctx); !missed {
+			t.Errorf("the watcher got %v, %v", changes, err)
+		}
+	})
+}
+
 func TestIdleHubPollsRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost(t, false)
