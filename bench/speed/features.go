@@ -44,9 +44,9 @@ var features = []feature{
 	{"audit", []int{1}, "audit log", audit},
 	{"metrics", []int{32}, "patterns of --metrics-locks", metrics},
 	{"traces", []int{100}, "percent of requests traced", traces},
-	{"python", []int{10, 1000}, "held locks", script(1, ".bin/python/bin/python", "-B", "bench/speed/clients/client.py", "threads")},
-	{"asyncio", []int{10, 1000}, "held locks", script(1, ".bin/python/bin/python", "-B", "bench/speed/clients/client.py", "asyncio")},
-	{"node", []int{10, 1000}, "held locks", script(compilerWarmUp, "node", "bench/speed/clients/client.mjs")},
+	{"python", []int{10, 1000}, "held locks", script(1, ".bin/python/bin/python", "-B", "bench/speed/clients/bench.py", "threads")},
+	{"asyncio", []int{10, 1000}, "held locks", script(1, ".bin/python/bin/python", "-B", "bench/speed/clients/bench.py", "asyncio")},
+	{"node", []int{10, 1000}, "held locks", script(compilerWarmUp, "node", "bench/speed/clients/bench.mjs")},
 	{"java", []int{10, 1000}, "held locks", script(compilerWarmUp, "java", "-XX:-UsePerfData", "-cp", "sdk/java/target/classes:sdk/java/target/test-classes", "com.github.raftlock.Bench")},
 }
 
