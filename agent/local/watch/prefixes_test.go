@@ -328,3 +328,144 @@ func TestAbandonedPollsLeaveSlotsFree(t *testing.T) {
 		})
 	}
 }
+
+// narrowTo adds a watcher, and returns when the running poll names the prefixes. That takes one entry.
+func (h *host) narrowTo(t *testing.T, prefix string) {
+	h.listen(t, prefix, 0)
+	time.Sleep(settleTime)
+	h.change("busy")
+	synctest.Wait()
+}
+
+// The answer lacks the new watcher's lock, and arrives although its poll was abandoned.
+func TestAnswerOfAnAbandonedPollIsDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, arrive := newHost(t, false), make(chan struct{})
+		ask := h.ask
+		h.ask = func(ctx context.Context, q *linkpb.Query) (*linkpb.QueryAnswer, error) {
+			a, err := ask(ctx, q)
+			if len(q.GetWatch().Prefixes) > 0 {
+				<-arrive
+			}
+			return a, err
+		}
+		h.narrowTo(t, "old")
+		h.change("new")
+		h.change("old")
+		synctest.Wait()
+		l := h.listen(t, "new", 1)
+		close(arrive)
+		synctest.Wait()
+		if !slices.Equal(l.heard, []int{2}) {
+			t.Errorf("the new watcher heard %v", l.heard)
+		}
+	})
+}
+
+// The hub's former goroutine can still be running when the next one has begun.
+func TestEndedPollDoesNotReplaceTheRunningOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t, false)
+		h.narrowTo(t, "old")
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		h.narrow(ended, cancel)
+		l := h.listen(t, "new", 1)
+		h.change("new")
+		synctest.Wait()
+		if !slices.Equal(l.heard, []int{2}) {
+			t.Errorf("the new watcher heard %v", l.heard)
+		}
+	})
+}
+
+func TestLocksOfAFormerWatcherCostNoPolls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t, false)
+		former := h.listen(t, "former", 0)
+		h.narrowTo(t, "quiet")
+		former.stop()
+		synctest.Wait()
+		h.polls.Store(0)
+		for range 10 {
+			h.change("former")
+			synctest.Wait()
+		}
+		if polls := h.polls.Load(); polls > 1 {
+			t.Errorf("%d polls", polls)
+		}
+	})
+}
+
+func TestPollGoesOnAfterAPageOfOtherLocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := NewReplica()
+		r.Applied(1, time.Now(), taken(append(slices.Repeat([]string{"busy"}, PageMax), "quiet")...))
+		q, heard := &linkpb.WatchLocks{After: &linkpb.Position{}, Prefixes: [][]byte{[]byte("quiet")}}, ""
+		for range 2 {
+			a := r.Answer(t.Context(), q)
+			q.After, heard = a.Position, heard+names(a.Changes)
+		}
+		if heard != "quiet" {
+			t.Errorf("heard %q", heard)
+		}
+	})
+}
+
+// A reader that has asked the leader itself can be ahead of the hub's buffer.
+func TestPositionNeverGoesBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, ahead := NewReplica(), Position{Index: 2, Number: 1}
+		time.AfterFunc(time.Second, func() { r.Applied(1, time.Now(), taken("a")) })
+		if changes, next, ok := r.log.After(t.Context(), ahead, []string{"a"}); len(changes) > 0 || next != ahead || !ok {
+			t.Error(changes, next, ok)
+		}
+	})
+}
+
+// Otherwise a new watcher of quiet locks would not finish its initial list until some lock changes.
+func TestSkippedChangesEndTheWaitForAPosition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, target := newChangeLog(Position{}, (*linkpb.LockChange).GetLock), Position{Index: 5, Number: 1}
+		log.skipTo(target)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, next, _ := log.After(ctx, Position{}, nil); next != target || ctx.Err() != nil {
+			t.Error(next, ctx.Err())
+		}
+	})
+}
+
+func TestRepeatedPrefixKeepsNoOtherPollAsleep(t *testing.T) {
+	var all sleepers
+	other := all.add([]string{"b"})
+	all.wake(all.add([]string{"a", "a"}), Position{})
+	all.wakeFor("b", Position{})
+	select {
+	case <-other.woken:
+	default:
+		t.Error("the poll for b still sleeps")
+	}
+}
+
+func TestHistoryGoesOnAfterAPageOfOtherLocks(t *testing.T) {
+	r := NewReplica()
+	r.Applied(1, time.Now(), taken("quiet"))
+	r.Applied(2, time.Now(), taken(slices.Repeat([]string{"busy"}, PageMax)...))
+	var pages []string
+	for upTo := r.log.Last().frame(); upTo != nil; {
+		page := r.Answer(t.Context(), &linkpb.WatchLocks{UpTo: upTo, Prefixes: [][]byte{[]byte("quiet")}})
+		pages, upTo = append(pages, names(page.Changes)), page.Position
+	}
+	if !slices.Equal(pages, []string{"", "quiet"}) {
+		t.Errorf("got the pages %.20q", pages)
+	}
+}
+
+// The leader refuses a tenant's poll that is too large.
+func TestHubShortensLongPrefixes(t *testing.T) {
+	long := strings.Repeat("a", 2*prefixBytesMax)
+	if got := cover([]string{long}); !slices.Equal(got, []string{long[:prefixBytesMax]}) {
+		t.Errorf("a long prefix became %q", got)
+	}
+}
