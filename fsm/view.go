@@ -355,6 +355,15 @@ func hasPairs(have []pair, want []*command.Pair) bool {
 	return true
 }
 
+// FixedStart returns the bytes with which every name begins that the pattern matches. U+FFFD is not
+// fixed, because it also matches a byte that is not UTF-8.
+func FixedStart(pattern string) string {
+	if i := strings.IndexAny(pattern, "*?\ufffd"); i >= 0 {
+		return pattern[:i]
+	}
+	return pattern
+}
+
 // Matches reports whether name matches a pattern with "*" and "?". It backtracks only to the last
 // "*", so it takes O(len(pattern) * len(name)) time.
 func Matches(pattern, name string) bool {

@@ -18,7 +18,7 @@ var metricsLabel = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
 func (o Options) MetricsPatterns() (patterns []telemetry.Pattern) {
 	for _, item := range o.MetricsLocks {
 		label, pattern, _ := strings.Cut(item, "=")
-		literal := pattern[:strings.IndexAny(pattern+"*", "*?")] // rules out most locks quickly
+		literal := fsm.FixedStart(pattern) // rules out most locks quickly
 		patterns = append(patterns, telemetry.Pattern{Label: label, Matches: func(lock string) bool {
 			return strings.HasPrefix(lock, literal) && fsm.Matches(pattern, lock)
 		}})

@@ -3,7 +3,8 @@ package policy
 import (
 	"iter"
 	"slices"
-	"strings"
+
+	"github.com/raftlock/raftlock/fsm"
 )
 
 // An index finds the few rules, or quotas, that can fit a lock and a caller, so that the others cost
@@ -74,7 +75,7 @@ func (x *index) add(item int, locks []string, who []selector) {
 	}
 	x.room -= pairs
 	for i, pattern := range locks {
-		start := fixedStart(pattern)
+		start := fsm.FixedStart(pattern)
 		if !paired {
 			x.file(start, whoKey{}, entry{item, locks[i : i+1], who})
 			continue
@@ -112,15 +113,6 @@ func orAllLocks(patterns []string) []string {
 	return patterns
 }
 
-// fixedStart returns the bytes with which every name begins that the pattern matches. U+FFFD is not
-// fixed, because it also matches a byte that is not UTF-8.
-func fixedStart(pattern string) string {
-	if i := strings.IndexAny(pattern, "*?\ufffd"); i >= 0 {
-		return pattern[:i]
-	}
-	return pattern
-}
-
 func withLength(lengths []int, start string) []int {
 	if i, found := slices.BinarySearch(lengths, len(start)); !found {
 		return slices.Insert(lengths, i, len(start))
@@ -133,7 +125,7 @@ func (s selector) key() whoKey {
 	case s.kind == anyone:
 		return whoKey{}
 	case s.kind == unit || s.kind == pod:
-		return whoKey{kind: s.kind, text: fixedStart(s.value)}
+		return whoKey{kind: s.kind, text: fsm.FixedStart(s.value)}
 	case s.id.Exists:
 		return whoKey{kind: s.kind, id: s.id.Number}
 	}

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/raftlock/raftlock/agent/local/audit"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -28,7 +28,7 @@ func (d *Admin) FindHolds(ctx context.Context, q *api.FindHoldsRequest) (*api.Fi
 		return nil, refused(api.Reason_REASON_INVALID, fmt.Sprintf("pattern must have at most %d bytes, got %d", command.NameBytesMax, len(q.Pattern)))
 	}
 	page, err := d.s.query(ctx, &linkpb.Query{Query: &linkpb.Query_List{List: &linkpb.ListLocks{
-		Prefix: literalPrefix(q.Pattern), Pattern: q.Pattern, Owner: q.Owner, After: q.After, Limit: pageMax,
+		Prefix: fsm.FixedStart(q.Pattern), Pattern: q.Pattern, Owner: q.Owner, After: q.After, Limit: pageMax,
 	}}})
 	if err != nil {
 		return nil, err
@@ -79,15 +79,6 @@ func (d *Admin) logReleased(ctx context.Context, q *api.ForceReleaseHoldsRequest
 		attrs = append(attrs, "plain", f.Plain, "kept", f.Kept)
 	}
 	d.s.logChange(ctx, slog.LevelWarn, outcome, "locks force-released", append(attrs, given("why", q.Why)...)...)
-}
-
-// literalPrefix returns the start of a pattern up to its first wildcard. The leader then need not
-// compare other names.
-func literalPrefix(pattern string) string {
-	if i := strings.IndexAny(pattern, "*?"); i >= 0 {
-		return pattern[:i]
-	}
-	return pattern
 }
 
 // matches returns the holds of a lock that q selects.

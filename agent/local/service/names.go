@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm"
 )
 
 // Prefix is what a tenant's sidecar puts before the lock names of its applications. A name that
@@ -77,7 +78,7 @@ func (p Prefix) addToSelection(prefix, pattern *string) {
 	default:
 		*prefix = string(p) + *prefix
 	}
-	if literal := literalPrefix(*pattern); strings.HasPrefix(literal, *prefix) {
+	if literal := fsm.FixedStart(*pattern); strings.HasPrefix(literal, *prefix) {
 		*prefix = literal // the leader refuses a list whose prefix is not the tenant's
 	}
 }
