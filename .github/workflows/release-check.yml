@@ -16,7 +16,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 300
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init # tests create namespaces, and their orphans have to be reaped
     steps:
       - uses: actions/checkout@v7
@@ -45,7 +45,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
       - run: sudo apt-get update && sudo apt-get install -y busybox-static
       - run: kind create cluster --config tests/kubernetes/testdata/kind.yaml --wait 5m

@@ -2,7 +2,7 @@
 # From the root of the repository:
 #
 #   docker build -f deploy/docker/Dockerfile -t raftlock .
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY . .
 RUN mkdir -p /out/bin /out/doc

@@ -64,7 +64,7 @@ func TestConsumersModule(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"main.go": consumerProgram,
-		"go.mod":  "module example.com/consumer\n\ngo 1.26.0\n",
+		"go.mod":  "module example.com/consumer\n\ngo 1.27.0\n",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -19,7 +19,7 @@ type patch struct {
 var bubbled string
 
 // patches change the Go runtime so that a process that runs one bubble does exactly the
-// same each time. They are written for Go 1.26, and work only with one processor and
+// same each time. They are written for Go 1.27, and work only with one processor and
 // without garbage collection.
 var patches = []patch{
 	{

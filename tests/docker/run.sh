@@ -25,7 +25,7 @@ $here/host.sh up "$state" "$tools"
 on_host() { $here/host.sh run "$state" "$@"; }
 
 "$go" test -c -vet=off -tags docker -o "$state/tests" ./$here
-$here/golang.sh | on_host docker import - golang:1.26 \
+$here/golang.sh | on_host docker import - golang:1.27 \
 	--change 'ENV PATH=/usr/local/go/bin:/usr/bin:/bin GOPATH=/go GOCACHE=/go/cache GOPROXY=off GOTOOLCHAIN=local TMPDIR=/go' >/dev/null
 PATH=$tools/bin:$tools/usr/bin:$PATH tests/kubernetes/image.sh shell my-app:latest bin/raftlock "$state/tests" | on_host docker load --quiet
 on_host docker version --format "Docker {{.Server.Version}} is up after $SECONDS s."

@@ -111,8 +111,6 @@ FUZZ_TIME  ?= 20s
 # go test fuzzes one target of one package at a time. It tries to shorten each interesting input, by default for a minute. A TLS
 # handshake draws random numbers, so nearly every input would seem interesting.
 .PHONY: fuzz
-# Before Go 1.27, the end of -fuzztime can be reported as a failure (go.dev/issue/75804).
-fuzz: export GOTOOLCHAIN = go1.27.3
 fuzz: ## faults: fuzz every target for FUZZ_TIME (20s)
 	@{ grep -rEo --exclude-dir='.?*' --include='*_test.go' '^func Fuzz[A-Za-z0-9_]+' . || true; } | sort | while IFS=: read -r file target; do \
 		echo "fuzz $$(dirname "$$file") $${target#func }"; \

@@ -10,8 +10,7 @@ repeat: programs ## check: repeat the Go tests that are new or changed since BAS
 RACE_DIRS     ?= agent cmd consensus gossip internal link sdk/go telemetry trust uds
 RACE_PACKAGES ?= $(patsubst %,./%/...,$(wildcard $(RACE_DIRS)))
 
-# With more CPUs for each package, the race detector finds more. But that of Go 1.26 can then crash
-# when two timers on virtual time fire at once (https://go.dev/issue/78156). Go 1.27 has the fix.
+# With more CPUs for each package, the race detector finds more, and takes longer.
 RACE_CPUS ?= 1
 
 # Without vet and debug information, less is compiled.

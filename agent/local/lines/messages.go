@@ -3,13 +3,12 @@ package lines
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"reflect"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -294,7 +293,7 @@ func explain(err error) error {
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		field := wrong.Field[strings.LastIndex(wrong.Field, ".")+1:]
 		switch {
-		case strings.HasPrefix(strings.ToLower(wrong.Field), "metadata."): // since Go 1.27, the client's key follows
+		case strings.HasPrefix(strings.ToLower(wrong.Field), "metadata."): // the client's key follows
 			field = "metadata"
 		case field == "":
 			field = "each message, and each entry of locks,"

@@ -2,4 +2,4 @@
 // so users of the SDK do not download the previous release's source, nor the data of all releases.
 module github.com/raftlock/raftlock/tests/released/testdata
 
-go 1.26.0
+go 1.27.0

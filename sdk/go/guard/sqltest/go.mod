@@ -1,13 +1,13 @@
 module github.com/raftlock/raftlock/sdk/go/guard/sqltest
 
-go 1.26.0
+go 1.27.0
 
 replace github.com/raftlock/raftlock => ../../../..
 
 require (
 	github.com/lib/pq v1.12.3
 	github.com/raftlock/raftlock v0.0.0-00010101000000-000000000000
-	modernc.org/sqlite v1.63.0
+	modernc.org/sqlite v1.64.0
 )
 
 require (
@@ -27,7 +27,7 @@ require (
 	golang.org/x/net v0.65.0 // indirect
 	golang.org/x/sys v0.51.0 // indirect
 	golang.org/x/text v0.45.0 // indirect
-	google.golang.org/genproto/googleapis/rpc v0.0.0-20261202194610-22e8acf14972 // indirect
+	google.golang.org/genproto/googleapis/rpc v0.0.0-20261221170044-6871568f69e5 // indirect
 	google.golang.org/grpc v1.86.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
 	modernc.org/libc v1.80.1 // indirect

@@ -69,7 +69,7 @@ func newRunner(t *testing.T, test string, names ...string) (*runner, []mutant.Mu
 	needs.Long(t)           // with other flags, Go compiles its standard library again
 	t.Setenv("GOFLAGS", "") // the flags of this repository's module do not apply to the module under test
 	dir := t.TempDir()
-	write(t, filepath.Join(dir, "go.mod"), "module example.test/guard\n\ngo 1.26\n")
+	write(t, filepath.Join(dir, "go.mod"), "module example.test/guard\n\ngo 1.27\n")
 	write(t, filepath.Join(dir, "guard_test.go"), test)
 	source := "package guard\n\nfunc rule(name string) bool {\n"
 	for _, name := range slices.Sorted(maps.Keys(rules)) {
