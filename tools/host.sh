@@ -12,7 +12,7 @@
 #   tools/host.sh cluster     what a cluster of real processes needs: ip, curl, and
 #                             the right to make network namespaces
 #   tools/host.sh root        root on Debian, to install packages
-#   tools/host.sh micromamba  micromamba, for runtimes from conda-forge
+#   tools/host.sh micromamba  micromamba, for programs from conda-forge
 #   tools/host.sh qemu        QEMU, and what its guest's disk is made with
 #   tools/host.sh docker      what tests/docker/run.sh needs for an engine of its own
 #   tools/host.sh kubernetes  what tests/kubernetes/run.sh needs for a cluster
@@ -30,7 +30,7 @@ fail() {
 	exit 1
 }
 
-python_works() { "$PYTHON" -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; }
+python_works() { "$PYTHON" -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 15))' 2>/dev/null; }
 
 # why_no_namespaces prints nothing if a process can have namespaces of its own.
 why_no_namespaces() {
@@ -52,18 +52,19 @@ for check in "$@"; do
 		command -v "$CC" >/dev/null || fail "The race detector needs a C compiler, and there is no \"$CC\". On Debian: apt-get install gcc libc6-dev"
 		;;
 	python)
-		python_works || fail "The Python SDK needs Python 3.11 or later with venv, and \"$PYTHON\" is not that. On Debian: apt-get install python3 python3-venv"
+		python_works || fail "The Python SDK needs Python 3.15 or later with venv, and \"$PYTHON\" is not that: https://www.python.org/downloads/"
 		;;
 	node)
-		hash npm 2>/dev/null && node -e 'process.exit(Symbol.asyncDispose ? 0 : 1)' 2>/dev/null ||
-			fail "The client for Node.js needs Node.js 18.18 or later, and npm. On Debian: apt-get install nodejs npm"
+		hash npm 2>/dev/null && [[ $(node --version 2>&1) =~ ^v([0-9]+) ]] && ((BASH_REMATCH[1] >= 26)) ||
+			fail "The client for Node.js needs Node.js 26 or later, and npm: https://nodejs.org/"
 		;;
 	java)
-		[[ $(javac -version 2>&1) =~ javac\ ([0-9]+) ]] && ((BASH_REMATCH[1] >= 17)) ||
-			fail "The client for Java needs a JDK for Java 17 or later. On Debian: apt-get install default-jdk-headless"
+		[[ $(javac -version 2>&1) =~ javac\ ([0-9]+) ]] && ((BASH_REMATCH[1] >= 25)) ||
+			fail "The client for Java needs a JDK for Java 25 or later: https://adoptium.net/"
 		;;
 	maven)
-		hash mvn 2>/dev/null || fail "The client for Java is built with Maven. On Debian: apt-get install maven"
+		[[ $(mvn --batch-mode --version 2>&1) =~ Maven\ ([0-9]+)\.([0-9]+) ]] && ((BASH_REMATCH[1] * 100 + BASH_REMATCH[2] >= 310)) ||
+			fail "The client for Java is built with Maven 3.10 or later: https://maven.apache.org/"
 		;;
 	shellcheck)
 		hash shellcheck 2>/dev/null || fail "This needs ShellCheck. On Debian: apt-get install shellcheck"

@@ -51,8 +51,8 @@ limits: python-venv node-driver java-driver programs ## clients: take agents and
 	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout $(OPEN_TIMEOUT) -run 'TestCostGrowsWithTheJob' ./tests/leaks -full
 
 .PHONY: runtimes-test
-runtimes-test: ## clients: test the clients on their oldest and newest runtimes, and under Bun and Deno; RUNTIMES='node bun' chooses
-	GO='$(GO)' tools/runtimes.sh $(RUNTIMES)
+runtimes-test: node-driver ## clients: test the client for Node.js under Bun and Deno
+	GO='$(GO)' tools/runtimes.sh
 
 TENANT_BIN := $(CURDIR)/$(BIN)/tenant
 

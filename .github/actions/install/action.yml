@@ -3,7 +3,7 @@ description: Installs what the tests need into a Debian container with Go.
 runs:
   using: composite
   steps:
-    - uses: mamba-org/setup-micromamba@v3 # for Helm
+    - uses: mamba-org/setup-micromamba@v3 # for Helm, and the clients' runtimes
       with:
         micromamba-binary-path: /usr/local/bin/micromamba
         init-shell: none
