@@ -16,7 +16,7 @@ import (
 // metadataBytesMax is the cluster's limit on the keys and values of one acquire.
 const metadataBytesMax = 4 << 10
 
-// metadataFlag is the value of --metadata. Scripts rely on the lists and quoted pairs of pflag's
+// metadataFlag is the value of --metadata. Scripts rely on the lists and quoted pairs of pflag v1.0's
 // StringToString, so it reads those in the same way. Any other text is one pair, which stays whole.
 type metadataFlag map[string]metadataValue
 

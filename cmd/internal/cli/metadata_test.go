@@ -1,11 +1,10 @@
 package cli
 
 import (
+	"encoding/csv"
 	"maps"
 	"strings"
 	"testing"
-
-	"github.com/spf13/pflag"
 )
 
 func TestMetadataFlag(t *testing.T) {
@@ -54,28 +53,46 @@ func TestMetadataKeepsWhatScriptsRelyOn(t *testing.T) {
 	extend("")
 }
 
+// readAsBefore reads a text as StringToString of pflag v1.0 does. Later versions refuse a list that more lines follow.
+func readAsBefore(text string) (read map[string]string, refused bool) {
+	fields := []string{strings.Trim(text, `"`)}
+	if strings.Count(text, "=") > 1 {
+		var err error
+		if fields, err = csv.NewReader(strings.NewReader(text)).Read(); err != nil {
+			return nil, true
+		}
+	}
+	read = map[string]string{}
+	for _, field := range fields {
+		key, value, isPair := strings.Cut(field, "=")
+		if !isPair {
+			return nil, true
+		}
+		read[key] = value
+	}
+	return read, false
+}
+
 func compareWithPflag(t *testing.T, text string) {
-	var flags pflag.FlagSet
-	old := flags.StringToString("metadata", nil, "")
-	refused := flags.Lookup("metadata").Value.Set(text) != nil
+	old, refused := readAsBefore(text)
 	m := metadataFlag{}
 	if err := m.Set(text); (err == nil) != strings.Contains(text, "=") {
 		t.Fatalf("%q: %v", text, err)
 	}
 	got, _ := m.merge(nil)
 	line := strings.Trim(text, "\r\n")
-	if !maps.Equal(got, *old) {
-		lostText := len(*old) == 1 && text[0] != '"' && (strings.HasSuffix(text, `"`) || strings.Contains(line, "\n"))
+	if !maps.Equal(got, old) {
+		lostText := len(old) == 1 && text[0] != '"' && (strings.HasSuffix(text, `"`) || strings.Contains(line, "\n"))
 		for key, value := range got {
 			if (!refused && !lostText) || strings.Trim(key+"="+value, "\r\n") != line {
-				t.Fatalf("%q: got %q, but pflag reads %q", text, got, *old)
+				t.Fatalf("%q: got %q, but pflag reads %q", text, got, old)
 			}
 		}
 	}
 	withoutRoom, _ := m.merge(fullMetadata)
 	delete(withoutRoom, "full")
-	if !refused && !maps.Equal(withoutRoom, *old) {
-		t.Fatalf("%q without room: got %q, but pflag reads %q", text, withoutRoom, *old)
+	if !refused && !maps.Equal(withoutRoom, old) {
+		t.Fatalf("%q without room: got %q, but pflag reads %q", text, withoutRoom, old)
 	}
 }
 
