@@ -48,7 +48,7 @@ func TestPythonGuide(t *testing.T) {
 			"PYTHONUNBUFFERED=", "PYTHONPATH=" + site, "PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX=",
 			"PIP_DISABLE_PIP_VERSION_CHECK=1", "PIP_CONSTRAINT=../raftlock/sdk/python/requirements/dev.txt",
 		},
-		edits:    []string{"python3", python, "pip install flask", "pip install --no-compile flask==3.1.3", "pip install", "pip install --no-compile", "psycopg", "psycopg==3.3.9"},
+		edits:    []string{"python3", python, "pip install flask", "pip install --no-compile flask==3.1.3", "pip install", "pip install --no-compile", "psycopg", "psycopg==3.3.11"},
 		pauses:   pythonPauses,
 		mistakes: pythonPostgresMistakes,
 	})

@@ -20,7 +20,7 @@ export PIP_CACHE_DIR       := $(CURDIR)/$(BIN)/pip
 export PIP_USER := 0
 
 # pip has its own environment, and installs into the others. That is faster than a pip in each, and
-# allows a newer, faster pip than the one in Python 3.11.
+# allows a newer pip than the one that comes with Python.
 PYTHON_PIP := $(BIN)/python-pip
 
 $(PYTHON_PIP)/$(MADE):
@@ -68,7 +68,7 @@ PYTEST := bin/python -m pytest -p no:cacheprovider sdk/python/tests
 .PHONY: python-oldest
 python-oldest: $(PYTHON_OLDEST)/.installed
 
-# Since Python 3.12 a fork beside threads prints a warning. The tests fork on purpose.
+# A fork beside threads prints a warning. The tests fork on purpose.
 python-test: export PYTHONWARNINGS := ignore:This process:DeprecationWarning
 
 # The environments in which make python-test runs.

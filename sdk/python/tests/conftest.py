@@ -98,7 +98,7 @@ def patient(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(f"raftlock.{limit}", 30.0)
 
 
-# Python 3.12 and later warn of every fork in a process with threads, which the tests do on purpose.
+# Python warns of every fork in a process with threads, which the tests do on purpose.
 WARNINGS = ["-W", "error::ResourceWarning", "-W", "ignore:This process:DeprecationWarning"]
 
 

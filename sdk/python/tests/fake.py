@@ -20,7 +20,6 @@ from raftlock._clock import SECOND
 from raftlock._core.core import Core, StreamOver
 from raftlock._core.stream import Phase
 from raftlock._core.ttls import holders_share
-from raftlock._mutex import new_mutex
 from raftlock._proto import session_pb2 as pb
 from raftlock._session import Session
 
@@ -604,7 +603,7 @@ class FakeSession(Session):
     """A session without threads: there is nobody to wake, and World steps its state machine."""
 
     def __init__(self, *, ttl: int, clock: Callable[[], int], lease_on_exit: bool = False) -> None:
-        self._mutex = new_mutex()
+        self._mutex = threading.RLock()
         self._dropped = []
         self._deferred = deque()
         self._watcher = threading.Event()

@@ -83,9 +83,9 @@ class AsyncRedis(Redis):
         self.use(redis_lock_asyncio.Lock(client, name, blocking=False, **options))
         self.enter, self.leave = self.lock.__aenter__, lambda: self.lock.__aexit__(None, None, None)
 
-        # As programs do. Before Python 3.12, this runs the call in another task.
-        self.acquire = lambda: asyncio.wait_for(self.lock.acquire(), 30)
-        self.release = lambda: asyncio.wait_for(self.lock.release(), 30)
+        # As programs do. shield runs the call in another task.
+        self.acquire = lambda: asyncio.wait_for(asyncio.shield(self.lock.acquire()), 30)
+        self.release = lambda: asyncio.wait_for(asyncio.shield(self.lock.release()), 30)
 
 
 class Tooz:

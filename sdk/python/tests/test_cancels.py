@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import inspect
 import signal
-import sys
 from collections.abc import Awaitable, Callable
 
 import pytest
@@ -25,6 +24,12 @@ async def failed_task_group() -> None:
             group.create_task(fail())
 
 
+async def cancelled_task_group() -> None:
+    async with asyncio.TaskGroup() as group:
+        group.cancel()
+        await asyncio.sleep(30)
+
+
 async def timer_that_uncancels() -> None:
     asyncio.get_running_loop().call_later(0, asyncio.current_task().cancel)
     with contextlib.suppress(asyncio.CancelledError):
@@ -39,7 +44,7 @@ async def timeout() -> None:
 
 
 async def several() -> None:
-    await failed_task_group()  # first: since Python 3.13 it cancels a task whose count is raised
+    await failed_task_group()  # first: it cancels a task whose count is raised
     await timer_that_uncancels()
     asyncio.current_task().cancel()
     with contextlib.suppress(asyncio.CancelledError):
@@ -52,7 +57,7 @@ async def lose(lock: raftlock.AsyncLock | raftlock.Lock) -> None:
     await asyncio.sleep(30)
 
 
-@pytest.fixture(params=[failed_task_group, timer_that_uncancels, timeout, several])
+@pytest.fixture(params=[failed_task_group, cancelled_task_group, timer_that_uncancels, timeout, several])
 def disturb(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Step:
     monkeypatch.setattr("raftlock._election.CAMPAIGN_EVERY", 0.001)
     return request.param
@@ -215,10 +220,10 @@ def test_a_stop_from_a_timer_of_the_work_ends_run(agent: Agent, new_loop: Callab
         runner.run(main())
 
 
-def test_a_task_is_wrapped_only_where_task_groups_need_it(agent: Agent) -> None:
+def test_a_task_is_not_wrapped_while_it_holds_its_lock(agent: Agent) -> None:
     async def test(client: raftlock.AsyncClient) -> None:
         async with client.lock("cancels/wrapped"):
-            assert inspect.isbuiltin(asyncio.current_task().cancel) == (sys.version_info >= (3, 13))
+            assert inspect.isbuiltin(asyncio.current_task().cancel)
 
     run(agent, test)
 
@@ -278,8 +283,6 @@ def test_healthy_work_is_not_reported_as_overdue(
 
 
 def test_timeouts_end_as_usual(agent: Agent, disturb: Step) -> None:
-    """Before Python 3.11.3, asyncio.timeout raises CancelledError in such a task."""
-
     async def test(client: raftlock.AsyncClient) -> None:
         await disturb()
         async with client.lock("cancels/taken"):
@@ -292,7 +295,7 @@ def test_timeouts_end_as_usual(agent: Agent, disturb: Step) -> None:
 
 
 def test_a_task_group_that_fails_while_it_is_told_to_stop(agent: Agent) -> None:
-    """Since Python 3.13, the group then takes the client's cancellation back, and makes one of its own."""
+    """The group then takes the client's cancellation back, and makes one of its own."""
     terms = []
 
     async def child(term: raftlock.AsyncLock) -> None:

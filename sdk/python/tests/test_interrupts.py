@@ -37,7 +37,7 @@ class InterruptAt:
     def step(self, frame, event, function):
         if frame.f_code.co_filename not in OURS or frame.f_code.co_name == "_abandon":
             return
-        if event == "c_return" and function.__name__ == "__enter__" and sys.version_info >= (3, 15):
+        if event == "c_return" and function.__name__ == "__enter__":
             return  # a with statement reports this call, but runs no handler after it
         if event in ("call", "c_return"):
             self.left -= 1

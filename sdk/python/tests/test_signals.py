@@ -10,7 +10,7 @@ import pytest
 from conftest import Agent, outputs, script
 from fake import story
 
-from raftlock._mutex import new_mutex, non_reentrant
+from raftlock._mutex import non_reentrant
 
 STORM = """
 import faulthandler, signal, sys, time, raftlock
@@ -41,7 +41,7 @@ print(handled >= 500, refused > 0)
 
 
 def test_a_mutex_is_not_waited_for_by_its_owner():
-    mutex = new_mutex()
+    mutex = threading.RLock()
     with non_reentrant(mutex), pytest.raises(RuntimeError, match="signal handler"):
         non_reentrant(mutex)
     other = threading.Thread(target=mutex.acquire)

@@ -116,7 +116,7 @@ marked * are also builtin TimeoutErrors.
 #   _requeue, _outer                     when a lock call queues again
 #   _work, _results                      how managed work is told to stop, and when it has ended
 #   _reentry                             which tasks of a thread may re-enter its lock
-#   _threads, _cancels, _task_group_bug  blocking calls for tasks; who has cancelled a task
+#   _threads, _cancels                   blocking calls for tasks; who has cancelled a task
 
 import importlib
 import typing

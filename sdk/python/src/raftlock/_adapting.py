@@ -25,7 +25,7 @@ def current_caller() -> Caller:
 
 
 def calling_task() -> Caller | None:
-    """Return the task that makes a lock call. wait_for and gather run the call itself in another one."""
+    """Return the task that makes a lock call. shield and gather run the call itself in another one."""
     caller = _acting_for.get() or current_caller()
     return None if isinstance(caller, threading.Thread) else caller
 

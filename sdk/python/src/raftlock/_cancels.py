@@ -7,11 +7,8 @@ cancellation takes it back with Task.uncancel. Whatever is left is a stop.
 from __future__ import annotations
 
 import asyncio
-import sys
 from collections.abc import Callable
 from typing import Any
-
-from raftlock._task_group_bug import GROUPS_LEAK, is_leaked
 
 
 class Cancels:
@@ -22,10 +19,9 @@ class Cancels:
         assert task is not None
         self._task = task
         self._before = task.cancelling()
-        self._leaked = 0  # how many cancellations task groups have left behind
         self._own = False  # the count includes the one that the method cancel made
         self._at_close: int | None = None
-        self._hooks = _Hooks.add(task, self) if GROUPS_LEAK else None
+        self._hooks: _Hooks | None = None
 
     def stopped(self) -> bool:
         """Whether somebody else wants the task to stop. Any thread can call this."""
@@ -35,7 +31,7 @@ class Cancels:
         """Cancel the task, without making that a stop. Call it once at most."""
         self._task.cancel()
         self._own = True
-        self._hooks = self._hooks or _Hooks.add(self._task, self)
+        self._hooks = _Hooks.add(self._task, self)
         self._task.get_loop().call_soon(self._check_own)  # this runs after the task's next step
 
     def close(self) -> None:
@@ -55,7 +51,7 @@ class Cancels:
     def _added(self) -> int:
         if self._at_close is not None:
             return self._at_close
-        return self._task.cancelling() - self._before - self._leaked
+        return self._task.cancelling() - self._before
 
 
 class _Hooks:
@@ -87,11 +83,9 @@ class _Hooks:
                     setattr(self._task, name, method)
 
     def cancel(self, *args: Any, **kwargs: Any) -> bool:
-        leaked = is_leaked(self._task, sys._getframe().f_back)
-        for observer in self._observers:
-            if asyncio.current_task(self._task.get_loop()) is not self._task:
+        if asyncio.current_task(self._task.get_loop()) is not self._task:
+            for observer in self._observers:
                 observer._check_own()
-            observer._leaked += leaked
         return self._cancel(*args, **kwargs)
 
     def uncancel(self) -> int:

@@ -90,7 +90,7 @@ def check_metadata(metadata: dict[str, str] | None) -> dict[str, str]:
     """Return a copy of the metadata, or raise an error if the cluster would refuse it."""
     try:
         copy = {} if metadata is None else dict(metadata)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise TypeError(f"metadata must be a dict of str to str, got {metadata!r:.80}") from None
     size = 0
     for key, value in copy.items():

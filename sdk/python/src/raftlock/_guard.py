@@ -16,7 +16,7 @@ from typing import Any, TypeVar, cast
 
 from raftlock._deferred import is_deferred
 from raftlock._errors import ForkedError, InvalidError, StaleTokenError
-from raftlock._mutex import new_mutex, non_reentrant
+from raftlock._mutex import non_reentrant
 from raftlock._results import Result
 from raftlock._threads import pool_for
 from raftlock._turns import POLL_EVERY, Turns, Write
@@ -44,7 +44,7 @@ class _State:
     """
 
     def __init__(self, path: str, twin: _State | None) -> None:
-        self.mu: threading.RLock = twin.mu if twin else new_mutex()  # guards db
+        self.mu: threading.RLock = twin.mu if twin else threading.RLock()  # guards db
         self.turns: Turns = twin.turns if twin else Turns(None if path == ":memory:" else path)
         self.db: sqlite3.Connection | None = None  # after a fork, it is opened on first use
 
@@ -89,7 +89,7 @@ class Guard:
                 self._state.db = _open(self._path)
             _guards.add(self)
         self._query(lambda _: None)  # opens the file
-        if self._path == ":memory:":  # close it only to avoid Python 3.13's ResourceWarning
+        if self._path == ":memory:":  # close it only to avoid a ResourceWarning
             weakref.finalize(self, _close_unless_forked, self._state.db, os.getpid()).atexit = False
 
     def check(self, resource: str, token: int) -> None:
@@ -289,7 +289,7 @@ def _check(db: sqlite3.Connection, resource: str, token: int) -> None:
 # inherits SQLite's in-memory record of file locks. So a fork waits until no check is under way, and the
 # child opens connections of its own.
 
-_guards_mu = new_mutex()  # taken before the mutex of any guard, and while a guard is made
+_guards_mu = threading.RLock()  # taken before the mutex of any guard, and while a guard is made
 _guards: weakref.WeakSet[Guard] = weakref.WeakSet()
 _locked_for_fork: list[threading.RLock] = []  # the mutexes locked by _before_fork; guarded by _guards_mu
 _pid = os.getpid()  # the process to which the guards' states belong
@@ -320,7 +320,7 @@ def _in_child() -> None:
             ctypes.pythonapi.Py_IncRef(ctypes.py_object(inherited))
         guard._state.turns.close_in_child()
         guard._state = twins[guard._path] = _State(guard._path, twins.get(guard._path))
-    _guards_mu, _pid = new_mutex(), os.getpid()
+    _guards_mu, _pid = threading.RLock(), os.getpid()
 
 
 def _notice_fork() -> None:

@@ -31,7 +31,7 @@ def _current_task() -> object:
     """Return the task that runs now, or None. A program without asyncio must not pay for importing it."""
     try:
         return sys.modules["asyncio"].current_task()
-    except (KeyError, AttributeError, RuntimeError):  # not imported, being imported, or no event loop
+    except KeyError, AttributeError, RuntimeError:  # not imported, being imported, or no event loop
         return None
 
 

@@ -415,7 +415,7 @@ class BaseLock(Generic[C]):
         try:
             if self._owned(hold):
                 return True
-        except (NoLeaderError, NoQuorumError, WaitTimeout):
+        except NoLeaderError, NoQuorumError, WaitTimeout:
             if hold is None or isinstance(hold.grant, Handle) or _left(hold.grant):
                 raise
             # The lock's timeout has passed, and no extension is known.

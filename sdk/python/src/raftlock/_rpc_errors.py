@@ -39,7 +39,7 @@ def _error_info(err: RpcError) -> Any:
             info = error_details_pb2.ErrorInfo()
             if detail.Unpack(info) and info.domain == _DOMAIN:
                 return info
-    except (DecodeError, ValueError):
+    except DecodeError, ValueError:
         pass
     return None
 

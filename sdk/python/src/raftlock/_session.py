@@ -34,7 +34,7 @@ from raftlock._core.ttls import NEVER
 from raftlock._errors import RaftLockError, SessionEndedError
 from raftlock._event import Event
 from raftlock._log import divert_log, log_later
-from raftlock._mutex import new_mutex, non_reentrant
+from raftlock._mutex import non_reentrant
 from raftlock._process import process_key, this_process
 from raftlock._proto import session_pb2 as pb
 from raftlock._rpc import Rpc, RpcError
@@ -88,7 +88,7 @@ class Session:
     def __init__(
         self, dial: Callable[[], Rpc], *, ttl: int, clock: Clock, lease_on_exit: bool, where: str
     ) -> None:
-        self._mutex = new_mutex()
+        self._mutex = threading.RLock()
         self._sender = Wake(self._mutex)
         self._watcher = Event()  # wakes the watch thread
         self._deferred: deque[tuple[Callable[[], object], object]] = deque()  # see apply

@@ -83,7 +83,7 @@ class MultiAcquire:
                 if name not in self._pending:
                     self._try_together(missing[at : at + TRIES_MAX])
                 yield from self._receive(name)
-            except (HeldError, QueueFullError):
+            except HeldError, QueueFullError:
                 return name
         return None
 

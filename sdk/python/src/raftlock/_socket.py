@@ -100,7 +100,7 @@ def send_with_pidfd(connection: socket.socket, first: bytes) -> int:
             return connection.sendmsg([first], [rights], SEND_FLAGS)  # socket.send_fds ignores its flags
         finally:
             os.close(pidfd)
-    except (OSError, ImportError):
+    except OSError, ImportError:
         return 0
 
 

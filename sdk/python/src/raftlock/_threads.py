@@ -22,7 +22,6 @@ from weakref import WeakValueDictionary
 
 from raftlock._abort import Abort
 from raftlock._errors import timed_out
-from raftlock._mutex import new_mutex
 from raftlock._process import this_process
 from raftlock._timeouts import ONE_TRY, time_limit
 
@@ -41,7 +40,7 @@ class Pool:
     def __init__(self, size: int, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
         self._size = size
-        self._mutex = new_mutex()  # guards the next three
+        self._mutex = threading.RLock()  # guards the next three
         self._queue: OrderedDict[Future[Any], Callable[[], object]] = OrderedDict()
         self._threads = 0
         self._idle = 0  # how many of the threads wait for a call

@@ -50,7 +50,7 @@ def is_timeout(timeout: float | timedelta | None) -> bool:
     """Whether time_limit accepts this value."""
     try:
         time_limit(timeout)
-    except (TypeError, InvalidError):
+    except TypeError, InvalidError:
         return False
     return True
 

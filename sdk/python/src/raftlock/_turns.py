@@ -13,7 +13,7 @@ from collections.abc import AsyncIterator, Hashable, Iterator
 
 from raftlock._adapting import current_caller
 from raftlock._log import log_later
-from raftlock._mutex import new_mutex, non_reentrant
+from raftlock._mutex import non_reentrant
 from raftlock._process import this_process
 from raftlock._turn_file import TurnFile
 
@@ -63,7 +63,9 @@ class Turns:
     def __init__(self, path: str | None) -> None:
         self._path = path
         self._process = this_process()
-        self.mu = new_mutex()  # guards everything below, and the files; never held during a wait or a sync
+        self.mu = (
+            threading.RLock()
+        )  # guards everything below, and the files; never held during a wait or a sync
         self.ended = threading.Condition(self.mu)
         self.writing: dict[Hashable, Write] = {}  # who has the turn in this process, by key
         # Tasks queue here, by event loop and key, so that only the first one polls.

@@ -34,7 +34,7 @@ class Lock(BaseLock[AsyncClient]):
     """
 
     # The methods are plain functions that return coroutines, so that they see which task calls them.
-    # wait_for, shield and gather run the coroutine in another task.
+    # shield and gather run the coroutine in another task.
 
     _client_class = AsyncClient
 

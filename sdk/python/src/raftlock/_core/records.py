@@ -74,7 +74,7 @@ class Hold:
         self.owner: Callable[[], object] | None = None
         self.entrants: dict[object, object] = {}  # entry -> the Entrant that got that handle from Client
         self.owner_id = 0  # see Granted
-        # The same for the one that asked for it. They differ if the call ran as a task, as in wait_for.
+        # The same for the one that asked for it. They differ if the call ran as a task, as in gather.
         self.caller: Callable[[], object] | None = None
 
         # Called when the lock is released or lost. It must not block, and may be called twice.
