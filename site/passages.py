@@ -37,7 +37,7 @@ class Page(HTMLParser):
         self.rows: dict[str, str] = {}  # by the page to which they link first
         self._url = url
         self._anchor = self._open_tag = self._text = self._link = ""
-        self.feed((site / url).read_text("utf-8"))
+        self.feed((site / url).read_text())
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
         values = dict(attrs)

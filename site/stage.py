@@ -41,7 +41,7 @@ def toctree(entries: list[str], caption: str = "") -> str:
 
 def navigation() -> str:
     groups = [toctree([f"All pages <{INDEX}>"])]
-    for section in INDEX.read_text("utf-8").split("\n## ")[1:]:
+    for section in INDEX.read_text().split("\n## ")[1:]:
         entries = [f"{title} <{resolve(INDEX, link)}>" for title, link in ENTRY.findall(section)]
         groups.append(toctree(entries, caption=section.splitlines()[0]))
     return "".join(groups)
@@ -62,7 +62,7 @@ def convert(page: Path, repository: str) -> tuple[str, set[Path]]:
         needed.add(target)
         return f"]({os.path.relpath(staged(target), page.parent)}{anchor})"
 
-    text = LINK.sub(relink, page.read_text("utf-8"))
+    text = LINK.sub(relink, page.read_text())
     if page == HOME:
         text += navigation()
     elif page == REFERENCES:
@@ -83,7 +83,7 @@ def stage(directory: Path, repository: str) -> None:
             shutil.copyfile(file, copy)
             continue
         text, needed = convert(file, repository)
-        copy.write_text(text, "utf-8")
+        copy.write_text(text)
         waiting += needed - found
         found |= needed
 

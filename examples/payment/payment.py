@@ -20,8 +20,6 @@ A bank that takes an idempotency key does all of this by itself: then use the ke
 and no lock.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os

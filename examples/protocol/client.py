@@ -21,7 +21,7 @@ class LockError(Exception):
 
 
 class Lock:
-    def __init__(self, session: "Session", id: int, name: str) -> None:
+    def __init__(self, session: Session, id: int, name: str) -> None:
         self.session, self.id, self.name = session, id, name
         self.token = self.permit = 0
         self.frozen = math.inf  # the deadline at the time of a revocation
@@ -138,7 +138,7 @@ class Session:
                 sock.close()  # 9: the agent has closed it first
             time.sleep(random.uniform(10, min(250, self.ttl_ms / 9)) / 1000)
 
-    def hello(self, sock: "socket.socket") -> None:
+    def hello(self, sock: socket.socket) -> None:
         if self.ended:
             return
         if not self.welcomed:  # 1

@@ -11,8 +11,6 @@ The example fails (exit status 1) if a table is booked twice.
     examples/reservation/reservation.py --without-lock    # and so it fails
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import sqlite3

@@ -1,7 +1,5 @@
 """A real agent, which all tests share that need one, and scripts that run as separate processes."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import signal

@@ -5,8 +5,6 @@ threads, sockets or sleeps. FakeAgent notes in `wrong` whenever the client break
 contract of the session stream. FakeClient is a client that uses both.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from collections import deque

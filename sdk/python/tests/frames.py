@@ -1,7 +1,5 @@
 """HTTP/2 frames for tests, valid or not. This shares no code with raftlock._http2."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from hpack import Encoder

@@ -47,7 +47,7 @@ def test_a_copied_plain_lock_sees_the_release(client):
     assert not copied.valid()
 
 
-@pytest.mark.parametrize("start", ["fork", "spawn"])
+@pytest.mark.parametrize("start", ["fork", "forkserver", "spawn"])
 def test_a_pool_gets_a_client_of_its_own(client, start):
     context = multiprocessing.get_context(start)
     with client.lock("copies/pool") as held, ProcessPoolExecutor(1, context) as pool:

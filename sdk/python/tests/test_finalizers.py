@@ -1,7 +1,5 @@
 """A finalizer can give up a lock wherever the garbage collector runs it."""
 
-from __future__ import annotations
-
 import gc
 import threading
 import uuid

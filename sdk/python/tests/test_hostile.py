@@ -4,8 +4,6 @@ Callers get a RaftLockError, or wait no longer than their timeout. A lock is val
 agent has granted it. Once there is a working agent, the client uses it.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import random

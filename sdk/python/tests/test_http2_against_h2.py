@@ -1,7 +1,5 @@
 """Compares our HTTP/2 with the library h2, which is first the server and then a second client."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -12,7 +12,7 @@ SOURCES = Path(raftlock.__file__).parent
 # What the state machine may import. Of these, only raftlock._event uses threading: callers wait for
 # its events, and the state machine only sets them.
 ALLOWED_IN_CORE = {
-    "__future__", "bisect", "collections", "collections.abc", "enum", "functools",
+    "bisect", "collections", "collections.abc", "enum", "functools",
     "raftlock._clock", "raftlock._errors", "raftlock._event", "raftlock._proto.session_pb2",
 }  # fmt: skip
 

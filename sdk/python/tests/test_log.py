@@ -1,7 +1,5 @@
 """A log handler that blocks delays neither renewals nor deadlines."""
 
-from __future__ import annotations
-
 import logging
 import socket
 import threading

@@ -3,8 +3,6 @@
 These tests run on virtual time. tests/contract has real outages, and asyncio.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace

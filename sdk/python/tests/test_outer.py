@@ -1,7 +1,5 @@
 """A wait does not queue again after an outage that has cost its caller a lock of another client."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Every field of the API's reads reaches the caller, or is listed here with a reason."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Which lock calls queue again when their lease ends, on virtual time. tests/contract has real faults."""
 
-from __future__ import annotations
-
 import contextlib
 import signal
 

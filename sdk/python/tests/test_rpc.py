@@ -1,7 +1,5 @@
 """A gRPC call on a socket: its errors for a server's frames, its limits, and the largest messages."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A scheduled job whose call ends while its agent is away."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from pathlib import Path

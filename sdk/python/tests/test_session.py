@@ -1,7 +1,5 @@
 """The threads of a session, over gRPC with an agent in this process."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import queue

@@ -87,5 +87,6 @@ print(agent.socket)
 
 
 def test_the_plugin_does_not_import_the_client():
-    out, _ = outputs(script("import sys, pytest_raftlock; print('raftlock' in sys.modules)"))
+    load = "import inspect, sys, pytest_raftlock; inspect.getmembers(pytest_raftlock)"  # as pytest does
+    out, _ = outputs(script(f"{load}; print('raftlock' in sys.modules)"))
     assert out == "False\n"

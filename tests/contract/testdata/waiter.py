@@ -57,7 +57,7 @@ def reporting(name: str) -> Iterator[None]:
         if isinstance(err, raftlock.RaftLockError):
             say("timeout", name, "queued" if err.queued else "unanswered", err)
         outcome = "timeout"
-    except (raftlock.SessionEndedError, raftlock.ExpiredError):
+    except raftlock.SessionEndedError, raftlock.ExpiredError:
         outcome = "session ended"
     except raftlock.LostError:
         outcome = "lost"

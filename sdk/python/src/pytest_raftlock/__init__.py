@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-if TYPE_CHECKING:
+if TYPE_CHECKING:  # pytest reads every name in a plugin, so a lazy import would load at once
     from raftlock.testing import Agent
 
 

@@ -118,9 +118,6 @@ marked * are also builtin TimeoutErrors.
 #   _reentry                             which tasks of a thread may re-enter its lock
 #   _threads, _cancels                   blocking calls for tasks; who has cancelled a task
 
-import importlib
-import typing
-
 from raftlock._client import DEFAULT_TTL, Client
 from raftlock._errors import (
     BusyError,
@@ -163,35 +160,12 @@ from raftlock._several import Locks
 from raftlock._watch import Change
 from raftlock._work import current_lock
 
-if typing.TYPE_CHECKING:
-    from raftlock._aio import AsyncClient
-    from raftlock._aio_lock import AsyncLock, AsyncLocks
-    from raftlock._election import AsyncElection, Election, Leader
-    from raftlock._guard import Guard
-    from raftlock._scheduled import SKIPPED, scheduled
-else:
-    # These names are imported at their first use, because they need asyncio or sqlite3.
-    _LAZY = {
-        "AsyncClient": "_aio",
-        "AsyncElection": "_election",
-        "AsyncLock": "_aio_lock",
-        "AsyncLocks": "_aio_lock",
-        "Election": "_election",
-        "Guard": "_guard",
-        "Leader": "_election",
-        "SKIPPED": "_scheduled",
-        "scheduled": "_scheduled",
-    }
-
-    def __getattr__(name):
-        if name not in _LAZY:
-            raise AttributeError(f"module 'raftlock' has no attribute {name!r}")
-        globals()[name] = getattr(importlib.import_module(f"raftlock.{_LAZY[name]}"), name)
-        return globals()[name]
-
-    def __dir__():
-        return sorted({*globals(), *_LAZY})
-
+# These names are imported at their first use, because they need asyncio or sqlite3.
+lazy from raftlock._aio import AsyncClient
+lazy from raftlock._aio_lock import AsyncLock, AsyncLocks
+lazy from raftlock._election import AsyncElection, Election, Leader
+lazy from raftlock._guard import Guard
+lazy from raftlock._scheduled import SKIPPED, scheduled
 
 __all__ = [
     "DEFAULT_TTL",

@@ -1,7 +1,5 @@
 """How a task that is cancelled ends a blocking call, which runs for it in a thread."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator
 from contextvars import ContextVar

@@ -3,8 +3,6 @@
 The children are made when the call ends, on the caller's thread. They add what the agent's spans lack.
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections import deque

@@ -1,7 +1,5 @@
 """Helpers shared by the redis-py and tooz adapters, AsyncClient and Guard."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import re
@@ -9,9 +7,9 @@ import threading
 import weakref
 from collections.abc import Iterator
 from contextvars import ContextVar
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Protocol
 
-Caller = threading.Thread | asyncio.Task[Any]
+type Caller = threading.Thread | asyncio.Task[Any]
 
 _acting_for: ContextVar[Caller | None] = ContextVar("raftlock caller", default=None)
 
@@ -58,10 +56,7 @@ class _Hold(Protocol):
     def valid(self) -> bool: ...
 
 
-H = TypeVar("H", bound=_Hold)
-
-
-class Holds(Generic[H]):
+class Holds[H: _Hold]:
     """The unreleased grants (holds) of one lock object, for each thread or task.
 
     There can be several, because a caller may still be running after its lock expired and went to another

@@ -1,7 +1,5 @@
 """The client for asyncio. It uses the same sessions; a call that waits blocks its task, not a thread."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools
@@ -9,7 +7,6 @@ import os
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable
 from concurrent.futures import Future
 from datetime import timedelta
-from typing import TypeVar
 
 from raftlock._abort import Abort
 from raftlock._acquire_trace import start_acquire
@@ -30,8 +27,6 @@ from raftlock._threads import clean_up, in_thread, pool_for, to_its_end
 from raftlock._timeouts import ONE_TRY, try_limit
 from raftlock._watch import Change
 from raftlock._work import DEFAULT_GRACE
-
-R = TypeVar("R")
 
 # AsyncClient.locks reads in a worker thread, and takes this many locks from it at a time.
 LIST_AT_ONCE = 100
@@ -243,7 +238,7 @@ class AsyncClient:
         pattern: str = "",
         after: str = "",
         timeout: float | timedelta | None = None,
-    ) -> AsyncGenerator[Change, None]:
+    ) -> AsyncGenerator[Change]:
         """Yield every change to the selected locks, as Client.watch does.
 
             async for change in client.watch(prefix="jobs/"):
@@ -311,13 +306,13 @@ class AsyncClient:
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
-    def _submit(
+    def _submit[R](
         self, kind: str, call: Callable[[float | None], R], timeout: float | timedelta | None
     ) -> Future[R]:
         """Start a blocking request in a thread. The call gets the seconds that are left of the timeout."""
         return pool_for(self._client._socket, kind).submit_within(kind, call, timeout)
 
-    async def _call(
+    async def _call[R](
         self, kind: str, call: Callable[[float | None], R], timeout: float | timedelta | None
     ) -> R:
         return await asyncio.wrap_future(self._submit(kind, call, timeout))

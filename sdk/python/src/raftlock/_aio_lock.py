@@ -1,7 +1,5 @@
 """Lock handles and wait helpers for asyncio."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools
@@ -9,7 +7,7 @@ import sys
 from collections.abc import Callable, Coroutine, Generator, Iterable
 from datetime import timedelta
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from raftlock._cancels import Cancels
 from raftlock._errors import RaftLockError
@@ -20,10 +18,8 @@ from raftlock._several import start_releases
 from raftlock._timeouts import is_timeout, time_limit
 from raftlock._trace import RELEASE, request_span
 
-H = TypeVar("H", "AsyncLock", "AsyncLocks")
 
-
-class Acquiring(Coroutine[Any, Any, H]):
+class Acquiring[H: (AsyncLock, AsyncLocks)](Coroutine[Any, Any, H]):
     """The result of AsyncClient.lock, try_lock and lock_all, and of AsyncElection.campaign.
 
     It is a coroutine that takes the lock once: await it, make a task of it, or use it in an async

@@ -1,16 +1,14 @@
 """Keeps a caller's departure, and a timeout around the guard, from cancelling an admitted ASGI request."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, MutableMapping
 from typing import Any
 
 from raftlock._turns import outside_blocks
 
-Scope = MutableMapping[str, Any]
-Receive = Callable[[], Awaitable[MutableMapping[str, Any]]]
-Send = Callable[[MutableMapping[str, Any]], Awaitable[None]]
+type Scope = MutableMapping[str, Any]
+type Receive = Callable[[], Awaitable[MutableMapping[str, Any]]]
+type Send = Callable[[MutableMapping[str, Any]], Awaitable[None]]
 
 _running: set[asyncio.Task[None]] = set()  # the event loop refers to its tasks only weakly
 

@@ -1,13 +1,11 @@
 """The calls that need no session: reads, watches, requests to holders, and locks without a session."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import time
 from collections.abc import Callable, Generator, Iterator
 from datetime import timedelta
-from typing import Any, TypeVar
+from typing import Any
 
 from raftlock._checks import (
     check_ask,
@@ -54,8 +52,6 @@ from raftlock._terms import make_terms
 from raftlock._timeouts import ONE_TRY, end_time, time_left, time_limit, try_limit
 from raftlock._trace import current_metadata
 from raftlock._watch import Change, Wait, follow
-
-R = TypeVar("R")
 
 
 class Calls:
@@ -267,7 +263,7 @@ class Calls:
         pattern: str = "",
         after: str = "",
         timeout: float | timedelta | None = None,
-    ) -> Generator[Change, None, None]:
+    ) -> Generator[Change]:
         """Yield every change to the selected locks once, in the order in which they happened.
 
             for change in client.watch(prefix="jobs/"):
@@ -367,7 +363,7 @@ class Calls:
 
     def _follow(
         self, prefix: str, pattern: str, after: str, timeout: float | timedelta | None
-    ) -> Generator[Change | Wait, None, None]:
+    ) -> Generator[Change | Wait]:
         """Begin a watch. See raftlock._watch.follow."""
         check_filters(prefix=prefix, pattern=pattern, after=after)
         return follow(
@@ -379,7 +375,7 @@ class Calls:
             timeout=time_limit(timeout),
         )
 
-    def _read(self, doing: str, method: str, request: Any, answer: type[R], end: float) -> R:
+    def _read[R](self, doing: str, method: str, request: Any, answer: type[R], end: float) -> R:
         """Send a read, retrying on connection errors. Reads are idempotent."""
         return self._call(doing, method, lambda: request, answer, end, changes=False, repeat=True)
 
@@ -411,7 +407,7 @@ class Calls:
             raise
         return note_grant(socket_path(self._socket), plain_lock(found.lock, began, asked, self._clock()))
 
-    def _call(
+    def _call[R](
         self,
         doing: str,
         method: str,

@@ -1,7 +1,5 @@
 """What the loops of Election.run and AsyncElection.run share: which errors end them, and their warnings."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Iterator

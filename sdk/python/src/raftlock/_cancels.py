@@ -4,8 +4,6 @@ The rule is that of asyncio.timeout. Each Task.cancel raises the task's count, a
 cancellation takes it back with Task.uncancel. Whatever is left is a stop.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any

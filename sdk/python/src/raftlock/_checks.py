@@ -3,8 +3,6 @@
 A wrong type is a TypeError, and a wrong value an InvalidError. Both name the parameter and the value.
 """
 
-from __future__ import annotations
-
 import operator
 import re
 from datetime import timedelta

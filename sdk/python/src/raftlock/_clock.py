@@ -3,15 +3,13 @@
 On macOS it is CLOCK_MONOTONIC_RAW. Unlike time.monotonic, it continues to run while the host is suspended.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 import time
 from collections.abc import Callable
 from datetime import timedelta
 
-Clock = Callable[[], int]
+type Clock = Callable[[], int]
 
 SECOND = 1_000_000_000
 

@@ -3,8 +3,6 @@
 A decorator that protects only the call would leave that body unprotected.
 """
 
-from __future__ import annotations
-
 import functools
 import inspect
 from collections.abc import AsyncGenerator, Generator, Iterator

@@ -5,11 +5,8 @@ table BY_REASON, below the classes, maps each reason to its class. A test compar
 table with the API's list of reasons.
 """
 
-from __future__ import annotations
-
 import copy
 import functools
-from typing import TypeVar
 
 from raftlock._proto import session_pb2 as pb
 
@@ -264,10 +261,8 @@ BY_REASON = {
     if cls.reason
 }
 
-E = TypeVar("E", bound=BaseException)
 
-
-def also(kind: type[RaftLockError], err: E) -> E:
+def also[E: BaseException](kind: type[RaftLockError], err: E) -> E:
     """Make err an instance of kind too, and return it. Its name, reason and message stay.
 
     This is for classes whose meaning depends on the call, such as WaitTimeout.

@@ -1,7 +1,5 @@
 """An event that threads can wait for, and that can also call functions, for asyncio."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import threading

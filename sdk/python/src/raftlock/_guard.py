@@ -1,7 +1,5 @@
 """The guard of a resource: it remembers the highest token seen, and refuses lower ones."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import ctypes
@@ -12,7 +10,7 @@ import threading
 import time
 import weakref
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from raftlock._deferred import is_deferred
 from raftlock._errors import ForkedError, InvalidError, StaleTokenError
@@ -20,9 +18,6 @@ from raftlock._mutex import non_reentrant
 from raftlock._results import Result
 from raftlock._threads import pool_for
 from raftlock._turns import POLL_EVERY, Turns, Write
-
-F = TypeVar("F", bound=Callable[..., Any])
-R = TypeVar("R")
 
 # How many seconds a call waits while other connections have locked the SQLite file.
 BUSY_TIMEOUT = 10.0
@@ -156,7 +151,7 @@ class Guard:
         non_reentrant(self._state.mu)  # a signal handler must not wait for a write that needs this mutex
         return self._state.turns
 
-    def _query(self, query: Callable[[sqlite3.Connection], R]) -> R:
+    def _query[R](self, query: Callable[[sqlite3.Connection], R]) -> R:
         """Repeat the query while the file is locked. SQLite's own wait would stop all of gevent."""
         _notice_fork()
         end = time.monotonic() + BUSY_TIMEOUT
@@ -223,7 +218,7 @@ class _Writing:
     async def __aexit__(self, *error: Any) -> None:
         await self._async_blocks.pop().__aexit__(*error)
 
-    def __call__(self, function: F) -> F:
+    def __call__[F: Callable[..., Any]](self, function: F) -> F:
         """Guard each call of a function, and wait for the futures that it returns.
 
         A call that returns a coroutine or generator raises TypeError.

@@ -5,8 +5,6 @@ The library h2 is general, and with it a lock and its release take 40% more inst
 The tests compare this module with h2.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Iterable

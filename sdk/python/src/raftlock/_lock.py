@@ -1,7 +1,5 @@
 """The handle of one granted lock."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
@@ -42,7 +40,7 @@ RAN_TO_ITS_END = "The work ran to its end, so its writes may have been committed
 # Steps is a blocking operation written as a generator: it yields (event, timeout), and receives
 # whether the event was set.
 # Lock and AsyncLock run the same steps, and differ only in how they wait.
-Steps = Generator[tuple[Event, float | None], bool, None]
+type Steps = Generator[tuple[Event, float | None], bool]
 
 
 @dataclass(frozen=True)

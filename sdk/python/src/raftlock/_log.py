@@ -4,8 +4,6 @@ A handler can block. So the threads that renew locks and watch deadlines call lo
 writes their lines, in order. That thread runs only while there are lines.
 """
 
-from __future__ import annotations
-
 import _thread
 import atexit
 import contextlib

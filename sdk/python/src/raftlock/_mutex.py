@@ -5,8 +5,6 @@ waited for a mutex held by the interrupted code would deadlock. Each mutex is an
 its owner.
 """
 
-from __future__ import annotations
-
 import threading
 
 

@@ -1,7 +1,5 @@
 """The locks that a caller holds, through any client, while it waits for another."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 import threading

@@ -1,7 +1,5 @@
 """The warning for a call that waits for a lock which its own process holds."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Generator
 

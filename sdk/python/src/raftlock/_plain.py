@@ -1,7 +1,5 @@
 """Locks without a session, for short-lived callers."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import threading

@@ -1,7 +1,5 @@
 """Process identity, so that a forked child never uses its parent's sessions or locks."""
 
-from __future__ import annotations
-
 import os
 
 # The pid at the last fork hook, and the number of forks since the interpreter started.

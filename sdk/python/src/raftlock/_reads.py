@@ -1,7 +1,5 @@
 """The values that Client.get, locks and status return."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """The logic shared by the blocking and asyncio versions of the redis-py compatible lock."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import threading
@@ -10,7 +8,7 @@ import uuid
 from collections.abc import Iterator
 from datetime import timedelta
 from types import SimpleNamespace
-from typing import Any, Generic, Literal, TypeGuard, TypeVar
+from typing import Any, Literal, TypeGuard
 
 from raftlock._abort import Abort
 from raftlock._adapting import Caller, Holds, as_text, current_caller
@@ -63,8 +61,7 @@ except ImportError:
 
 __all__ = ["AGENT_TIMEOUT", "Attempt", "BaseLock", "LockError", "LockNotOwnedError", "Time"]
 
-Time = float | timedelta
-C = TypeVar("C", Client, AsyncClient)
+type Time = float | timedelta
 
 # The longest wait of a request without a session, in seconds.
 _WAIT_MAX = 24 * 3600.0
@@ -208,7 +205,7 @@ class Attempt:
             client.release(self._name, generate_owner(self._request_id), timeout=_UNDO_TIMEOUT)
 
 
-class BaseLock(Generic[C]):
+class BaseLock[C: (Client, AsyncClient)]:
     """The state of a lock. The methods that talk to the agent block, and any thread can run them."""
 
     _client_class: type[C]

@@ -1,7 +1,5 @@
 """Tells apart the tasks that share a thread, so that none of them re-enters another's lock."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 import threading

@@ -1,7 +1,5 @@
 """The logic of ask_release_within, for Client and AsyncClient."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Decides whether a lock call queues again after its lease has ended."""
 
-from __future__ import annotations
-
 from raftlock._calls import Calls
 from raftlock._errors import (
     ExpiredError,

@@ -3,8 +3,6 @@
 Types are checked with issubclass, because isinstance reads __class__, which makes a lazy object load itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextlib

@@ -6,8 +6,6 @@ know about them. This module needs only a socket and a selector, which gevent, e
 and uWSGI replace or support.
 """
 
-from __future__ import annotations
-
 import selectors
 import struct
 import time

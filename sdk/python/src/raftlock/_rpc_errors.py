@@ -4,8 +4,6 @@ If the agent refused the call, the gRPC status has a google.rpc.ErrorInfo with t
 "raftlock", which names the reason.
 """
 
-from __future__ import annotations
-
 import base64
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Jobs that a scheduler starts on many hosts, but that must run on only one."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextlib
@@ -13,7 +11,7 @@ import weakref
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterator
 from datetime import timedelta
 from types import EllipsisType
-from typing import Any, NoReturn, ParamSpec, Protocol, TypeVar, overload
+from typing import Any, NoReturn, Protocol, overload
 
 from raftlock._aio import AsyncClient
 from raftlock._aio_lock import _Block
@@ -31,9 +29,6 @@ from raftlock._threads import clean_up
 from raftlock._timeouts import time_limit
 from raftlock._work import Work
 
-P = ParamSpec("P")
-R = TypeVar("R")
-
 SKIPPED = "skipped"
 """What a call of a scheduled job returns if the job was not run, because another host has it."""
 
@@ -46,12 +41,12 @@ class _Decorator(Protocol):
     """What scheduled returns."""
 
     @overload
-    def __call__(
+    def __call__[**P, R](
         self, job: Callable[P, Coroutine[Any, Any, R]]
     ) -> Callable[P, Coroutine[Any, Any, R | str]]: ...
 
     @overload
-    def __call__(self, job: Callable[P, R]) -> Callable[P, R | str]: ...
+    def __call__[**P, R](self, job: Callable[P, R]) -> Callable[P, R | str]: ...
 
 
 def scheduled(

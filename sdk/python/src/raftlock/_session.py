@@ -12,8 +12,6 @@ A finalizer can run on any thread, also on these two, under the mutex, or after 
 So whatever gives up a lock uses Session.apply, and waits for the result only if can_wait allows it.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import random

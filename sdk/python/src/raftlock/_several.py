@@ -1,7 +1,5 @@
 """Several locks that are taken together: all or none."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 from collections.abc import Callable, Generator, Iterable

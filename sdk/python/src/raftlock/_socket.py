@@ -4,8 +4,6 @@ The agent identifies a client by its connection's peer credentials. A forked chi
 descriptors, and closes its copies.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket

@@ -1,7 +1,5 @@
 """The checked options of an acquire: the lock's mode, its hold times, and the rest."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import timedelta
 

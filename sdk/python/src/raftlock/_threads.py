@@ -5,8 +5,6 @@ threads end after a second without work. They are not daemon threads, so the pro
 before it exits.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import threading
@@ -17,15 +15,13 @@ from concurrent.futures import Future
 from contextvars import copy_context
 from datetime import timedelta
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 from weakref import WeakValueDictionary
 
 from raftlock._abort import Abort
 from raftlock._errors import timed_out
 from raftlock._process import this_process
 from raftlock._timeouts import ONE_TRY, time_limit
-
-R = TypeVar("R")
 
 # How many calls of one kind run at once. Each has a connection, and the agent limits those.
 THREADS_MAX = 32
@@ -47,7 +43,7 @@ class Pool:
         self._queued = threading.Condition(self._mutex)
         self._answered_at = 0.0  # when a call last ended with anything but a timeout
 
-    def submit(self, call: Callable[[], R]) -> Future[R]:
+    def submit[R](self, call: Callable[[], R]) -> Future[R]:
         """Run the call in the caller's context. Cancelling the future removes a call that has not begun."""
         future: Future[R] = Future()
         future.add_done_callback(self._dequeue)
@@ -59,7 +55,7 @@ class Pool:
             self._queued.notify()
         return future
 
-    def submit_within(
+    def submit_within[R](
         self, doing: str, call: Callable[[float | None], R], timeout: float | timedelta | None
     ) -> Future[R]:
         """Submit a request to the agent. The call gets what the queue has left of the timeout.
@@ -133,7 +129,7 @@ def _unlimited() -> Pool:
     return pool_for("unlimited", size=sys.maxsize)
 
 
-async def to_its_end(call: Future[R]) -> R:
+async def to_its_end[R](call: Future[R]) -> R:
     """Wait for a call that must be made even if this task is cancelled."""
     waiting = asyncio.wrap_future(call)
     waiting.add_done_callback(lambda done: done.exception())  # else asyncio logs an error that nobody awaited
@@ -146,7 +142,7 @@ async def clean_up(call: Callable[[], object]) -> None:
     await to_its_end(_unlimited().submit(call))
 
 
-async def in_thread(call: Callable[[Abort], R], undo: Callable[[], object] | None = None) -> R:
+async def in_thread[R](call: Callable[[Abort], R], undo: Callable[[], object] | None = None) -> R:
     """Wait for a lock in a thread. With a limit, the waiters for one lock would block those for another.
 
     If the task is cancelled, the call's Abort is set, and undo runs in a thread after the call.

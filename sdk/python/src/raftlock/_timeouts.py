@@ -1,7 +1,5 @@
 """The meaning of the timeout parameter of all calls. It is in seconds, as in threading, or a timedelta."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

@@ -4,8 +4,6 @@ Without it there are no spans, and requests carry no trace context. All SDKs and
 the same names for spans and attributes.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """The file locks with which the processes that share a guard's file take turns to write to a resource."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import hashlib

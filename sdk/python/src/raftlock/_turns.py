@@ -1,7 +1,5 @@
 """Lets one write at a time into a guarded resource, among tasks, threads and processes."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import contextvars

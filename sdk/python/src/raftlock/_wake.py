@@ -1,7 +1,5 @@
 """How other threads wake the thread that communicates with the agent."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import threading

@@ -4,8 +4,6 @@ Client and AsyncClient share the function follow. It yields changes, and also wh
 only the waiting differs between the two.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Generator
 from dataclasses import dataclass
@@ -80,7 +78,7 @@ def follow(
     pattern: str,
     after: str,
     timeout: float | None,
-) -> Generator[Change | Wait, None, None]:
+) -> Generator[Change | Wait]:
     """Yield each Change, and a Wait whenever the caller must block.
 
     path_now returns the path of the agent's socket. If the connection breaks, the watch

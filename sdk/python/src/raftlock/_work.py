@@ -3,8 +3,6 @@
 Elections and scheduled jobs, with threads or asyncio, all make a Work for each call of the function.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import math

@@ -40,8 +40,6 @@ What is different:
   redis-py raises its ConnectionError. But owned() returns False if the lock's timeout has passed by then.
 """
 
-from __future__ import annotations
-
 import threading
 from typing import Literal
 

@@ -11,8 +11,6 @@ As in redis-py, a block is not cancelled when its lock expires; leaving it raise
 If a task is cancelled while it waits for the lock, its request is undone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Coroutine
 from functools import partial
 from typing import Any, Literal

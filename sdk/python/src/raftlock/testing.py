@@ -3,8 +3,6 @@
 With pytest, use the fixture raftlock_agent. Elsewhere, use Agent in a with block.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -22,8 +22,6 @@ What it does not offer: groups, their members and leaders. These methods raise t
 For elections use raftlock.Election.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 import time

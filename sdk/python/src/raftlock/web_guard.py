@@ -38,22 +38,18 @@ What this does not promise:
 - WebSockets pass without a token.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 import sqlite3
 from collections.abc import Awaitable, Callable, Iterable
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 from raftlock._asgi_write import ASGIWrite, Receive, Scope, Send
 from raftlock._deferred import is_async
 from raftlock._errors import InvalidError, RaftLockError, StaleTokenError
 from raftlock._guard import Guard
-
-if TYPE_CHECKING:
-    from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 ASGIApplication = Callable[[Scope, Receive, Send], Awaitable[None]]
 

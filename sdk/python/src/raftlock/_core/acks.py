@@ -1,7 +1,5 @@
 """Acknowledgements, sent with every request, that let the agent discard its stored answers."""
 
-from __future__ import annotations
-
 import bisect
 
 # The maximum number of out-of-order acknowledgements in one request. Later requests carry the rest.

@@ -5,8 +5,6 @@ goes first. Acquires of one lock keep their order, and the oldest gets some of t
 SDK do the same (internal/backlog).
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Iterator
 
@@ -16,7 +14,7 @@ from raftlock._proto import session_pb2 as pb
 OVERTAKES_EACH = 8  # how many may overtake the oldest for each caller that gives up
 OLDEST_EVERY = 16  # the oldest gets at least one of this many turns
 
-MakeMessage = Callable[[int], pb.SessionRequest]
+type MakeMessage = Callable[[int], pb.SessionRequest]
 
 
 class Backlog:

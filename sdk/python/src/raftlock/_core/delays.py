@@ -1,7 +1,5 @@
 """The times from which a trace explains a slow acquire. No decision depends on them."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Finds a session's holds by name, at a cost that does not depend on how many it has."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 
 from raftlock._core.records import Hold, State

@@ -1,7 +1,5 @@
 """The locks of a session: their holder deadlines, the agent's updates, and how they end."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from raftlock._clock import SECOND

@@ -1,7 +1,5 @@
 """Which threads and tasks have lost a lock to an outage or a pause, and may still rely on it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from raftlock._core.records import Hold

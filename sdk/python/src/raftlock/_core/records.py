@@ -1,7 +1,5 @@
 """The records that a session keeps of its locks and its requests."""
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Callable
 
@@ -11,7 +9,7 @@ from raftlock._event import Event
 from raftlock._proto import session_pb2 as pb
 
 # The entry that keeps a lock taken after its handles have become invalid. See Locking.keep.
-KEPT = object()
+KEPT = sentinel("KEPT")
 
 
 class State(enum.Enum):

@@ -4,8 +4,6 @@ While a change of the TTL is unanswered, the client cannot know whether the old 
 is in force. It then uses deadlines that are safe with either.
 """
 
-from __future__ import annotations
-
 from raftlock._clock import SECOND
 
 # The cluster's limits, in nanoseconds. The client checks them too: a huge TTL does not fit into a
