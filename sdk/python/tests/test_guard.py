@@ -266,12 +266,9 @@ def test_a_forked_child_has_a_guard_of_its_own(tmp_path):
     assert outputs(process) == ("10 5 7\n", "")
 
 
-def test_a_guard_in_memory_needs_no_close():
-    guard = raftlock.Guard(":memory:")
-    db = guard._state.db
-    del guard
-    with pytest.raises(sqlite3.ProgrammingError, match="closed"):
-        db.execute("SELECT 1")
+@pytest.mark.parametrize("then", ["del guard", "exit()"])
+def test_a_guard_in_memory_needs_no_close(then):
+    assert outputs(script(f"import raftlock; guard = raftlock.Guard(':memory:'); {then}")) == ("", "")
 
 
 def test_memory_is_no_default():

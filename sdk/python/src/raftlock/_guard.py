@@ -84,8 +84,6 @@ class Guard:
                 self._state.db = _open(self._path)
             _guards.add(self)
         self._query(lambda _: None)  # opens the file
-        if self._path == ":memory:":  # close it only to avoid a ResourceWarning
-            weakref.finalize(self, _close_unless_forked, self._state.db, os.getpid()).atexit = False
 
     def check(self, resource: str, token: int) -> None:
         """Accept the token, or raise StaleTokenError if a higher one was seen for the resource."""
@@ -241,9 +239,18 @@ class _Writing:
         return cast(F, call)
 
 
+class _InMemory(sqlite3.Connection):
+    """Closes itself without a ResourceWarning, because a guard in memory needs no close."""
+
+    __del__ = sqlite3.Connection.close
+
+
 def _open(path: str) -> sqlite3.Connection:
+    kind = _InMemory if path == ":memory:" else sqlite3.Connection
     # The short timeout lets a commit outwait readers, so that it need not begin again.
-    db = sqlite3.connect(path, check_same_thread=False, isolation_level=None, timeout=POLL_EVERY)
+    db = sqlite3.connect(
+        path, check_same_thread=False, isolation_level=None, timeout=POLL_EVERY, factory=kind
+    )
     try:
         # EXTRA also fsyncs the directory. With FULL, a power failure could restore the deleted journal and
         # roll back a commit, and the guard would accept a stale token.
@@ -253,11 +260,6 @@ def _open(path: str) -> sqlite3.Connection:
         db.close()
         raise
     return db
-
-
-def _close_unless_forked(db: sqlite3.Connection | None, opener: int) -> None:
-    if db is not None and os.getpid() == opener:
-        db.close()
 
 
 def _validate(resource: str, token: int) -> str:
