@@ -284,8 +284,7 @@ class Broken(SpanProcessor):
 @pytest.mark.parametrize("kind", ["thread", "task"])
 @pytest.mark.parametrize("at", ["start", "end"])
 def test_a_broken_span_processor_keeps_no_lock(monkeypatch, at, kind):
-    broken = TracerProvider()
-    broken.add_span_processor(Broken(at))
+    broken = TracerProvider(active_span_processor=Broken(at))  # add_span_processor would catch its errors
     with story() as c:
         held = c.lock("b")
         lock = c.lock if kind == "thread" else lock_in_a_task(c, monkeypatch)
