@@ -85,8 +85,7 @@ func TestPageInBrowser(t *testing.T) {
 
 	// A paused waiter gets the lock.
 	demo.board.Report("Ann", Waits, 0)
-	demo.board.Change(func(s *State) { s.Lock = Lock{"Ann", 1002} })
-	p.Click("Pause Ann")
+	demo.board.Change(func(s *State) { s.Lock, s.Worker("Ann").Condition = Lock{"Ann", 1002}, Paused })
 	p.Sees(host("1")+" .worker", "paused; has the lock")
 
 	// From here on, no press gets an answer. The second click of a double click is no press.
