@@ -35,13 +35,12 @@ func TestJava(t *testing.T) {
 // the client compiles and runs without its optional dependencies.
 func TestJavaFromSource(t *testing.T) {
 	if exec.Command(filepath.Join(root, "tools", "host.sh"), "java").Run() != nil {
-		needs.LeaveOut(t, "a JDK for Java 17")
+		needs.LeaveOut(t, "a JDK for Java 25")
 	}
 	p := newProject(t, t.TempDir())
 	p.write("Nightly.java", javaJob(t))
 	p.write("Stock.java", readSection(t, "docs/adapters.md", "A reentrant lock in Java").code("java"))
-	p.write("Forgets.java", `class Forgets { public static void main(String[] args) throws Exception {
-		new com.github.raftlock.Client(null, java.time.Duration.ofHours(1)).lock("forgotten"); } }`)
+	p.write("Forgets.java", `void main() throws Exception { new com.github.raftlock.Client(null, Duration.ofHours(1)).lock("forgotten"); }`)
 	p.run("javac", "-J-XX:TieredStopAtLevel=1", "-d", ".", "-sourcepath", filepath.Join(root, "sdk/java/src/main/java"), "Nightly.java", "Stock.java", "Forgets.java")
 	p.expect(job, "java", noPerfData, "-cp", ".", "Nightly")
 	p.expect(`^$`, "java", noPerfData, "-cp", ".", "Nightly")

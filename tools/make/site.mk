@@ -16,7 +16,6 @@ java-docs:
 	@$(HOST) java maven
 	$(MVN) javadoc:javadoc
 	mkdir -p $(SDK_DOCS) && rm -rf $(SDK_DOCS)/java && cp -r sdk/java/target/reports/apidocs $(SDK_DOCS)/java
-	mkdir -p $(SDK_DOCS)/java/resources/fonts && touch $(SDK_DOCS)/java/resources/fonts/dejavu.css # Javadoc 17 imports it, but omits it
 
 PYTHON_SITE := $(BIN)/python-site
 SITE_STAGE  := $(BIN)/site

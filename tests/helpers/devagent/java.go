@@ -13,7 +13,7 @@ func JavaClassPath(t testing.TB, root string) string {
 	target := filepath.Join(root, "sdk", "java", "target")
 	path := []string{filepath.Join(target, "classes"), filepath.Join(target, "test-classes")}
 	for _, library := range []string{
-		"net/javacrumbs/shedlock/shedlock-core/6.*", "org/slf4j/slf4j-api/2.*",
+		"net/javacrumbs/shedlock/shedlock-core/7.*", "org/slf4j/slf4j-api/2.*",
 		"org/springframework/integration/spring-integration-core/6.*",
 	} {
 		jars, _ := filepath.Glob(filepath.Join(root, ".bin", "maven", library, "*[0-9].jar"))

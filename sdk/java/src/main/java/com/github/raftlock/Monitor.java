@@ -1,8 +1,5 @@
 package com.github.raftlock;
 
-import java.lang.invoke.MethodHandle;
-import java.lang.invoke.MethodHandles;
-import java.lang.invoke.MethodType;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.FutureTask;
@@ -17,7 +14,6 @@ import java.util.function.Supplier;
  * and renews nothing. So a platform thread enters the monitor on its behalf.
  */
 final class Monitor {
-  private static final MethodHandle IS_VIRTUAL = findIsVirtual(); // null before Java 21
   private static final Executor PLATFORM = // its queue has no lock
       new ThreadPoolExecutor(
           0,
@@ -40,7 +36,7 @@ final class Monitor {
 
   /** Runs a section that does not block, and may run it in another thread. */
   static <T> T call(Object monitor, Supplier<T> section) {
-    if (!inVirtualThread()) {
+    if (!Thread.currentThread().isVirtual()) {
       return enter(monitor, section);
     }
     FutureTask<T> task = new FutureTask<>(() -> enter(monitor, section));
@@ -74,25 +70,6 @@ final class Monitor {
   private static <T> T enter(Object monitor, Supplier<T> section) {
     synchronized (monitor) {
       return section.get();
-    }
-  }
-
-  private static boolean inVirtualThread() {
-    try {
-      return IS_VIRTUAL != null && (boolean) IS_VIRTUAL.invokeExact(Thread.currentThread());
-    } catch (Error e) {
-      throw e;
-    } catch (Throwable impossible) {
-      throw new AssertionError(impossible);
-    }
-  }
-
-  private static MethodHandle findIsVirtual() {
-    try {
-      MethodType type = MethodType.methodType(boolean.class);
-      return MethodHandles.publicLookup().findVirtual(Thread.class, "isVirtual", type);
-    } catch (ReflectiveOperationException older) {
-      return null;
     }
   }
 }

@@ -11,12 +11,9 @@ import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
-import org.junit.jupiter.api.condition.EnabledForJreRange;
-import org.junit.jupiter.api.condition.JRE;
 
 /** Virtual threads use the client, and then keep all carriers busy for longer than the TTL. */
 @Timeout(120)
-@EnabledForJreRange(min = JRE.JAVA_21)
 class VirtualThreadsTest {
   private static final Duration TTL = Duration.ofSeconds(2);
 
@@ -47,7 +44,7 @@ class VirtualThreadsTest {
     List<FutureTask<?>> tasks = new ArrayList<>();
     for (int i = 0; i < 25 * Runtime.getRuntime().availableProcessors(); i++) {
       FutureTask<?> task = new FutureTask<>(() -> useAndCompute(use));
-      Thread.class.getMethod("startVirtualThread", Runnable.class).invoke(null, task);
+      Thread.startVirtualThread(task);
       tasks.add(task);
     }
     TimeUnit.MILLISECONDS.sleep(500);

@@ -7,7 +7,6 @@ import io.opentelemetry.api.trace.SpanKind;
 import io.opentelemetry.api.trace.StatusCode;
 import io.opentelemetry.api.trace.propagation.W3CTraceContextPropagator;
 import io.opentelemetry.context.Context;
-import io.opentelemetry.context.propagation.TextMapGetter;
 import java.lang.reflect.Field;
 import java.util.Arrays;
 import java.util.Map;
@@ -24,18 +23,6 @@ public final class Tracing
   private static final boolean HAS_IS_SET =
       Arrays.stream(GlobalOpenTelemetry.class.getMethods())
           .anyMatch(method -> method.getName().equals("isSet"));
-  private static final TextMapGetter<Map<String, String>> GETTER =
-      new TextMapGetter<>() {
-        @Override
-        public Iterable<String> keys(Map<String, String> carrier) {
-          return carrier.keySet();
-        }
-
-        @Override
-        public String get(Map<String, String> carrier, String key) {
-          return carrier.get(key);
-        }
-      };
 
   private static volatile OpenTelemetry chosen;
 
@@ -53,7 +40,7 @@ public final class Tracing
    */
   @Override
   public Consumer<Map<String, Object>> apply(String name, Map<String, String> carrier) {
-    Context parent = W3C.extract(Context.current(), carrier, GETTER);
+    Context parent = W3C.extract(Context.current(), carrier, Map::get);
     Span span =
         openTelemetry()
             .getTracer("raftlock")
