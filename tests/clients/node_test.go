@@ -43,7 +43,7 @@ func TestNode(t *testing.T) {
 func TestNodeExamples(t *testing.T) {
 	p := newNodeProject(t)
 	p.write("cron.mts", nodeJob(t))
-	compile := []string{"node", filepath.Join(nodeSDK, "node_modules", "typescript", "lib", "tsc.js"), "--strict", "--target", "es2022", "--module", "nodenext",
+	compile := []string{"node", filepath.Join(nodeSDK, "node_modules", "typescript", "lib", "tsc.js"), "--strict", "--target", "es2026", "--module", "nodenext",
 		"--typeRoots", filepath.Join(nodeSDK, "node_modules", "@types"), "--types", "node", "--skipLibCheck", "cron.mts"}
 	for _, heading := range []string{"Take a lock", "Handle a lost lock", "Elect a leader", "Shut down"} {
 		p.write(heading+".mts", readSection(t, guide("node"), heading).code("js"))
@@ -97,7 +97,8 @@ func TestNodeWithOtherTools(t *testing.T) {
 	}
 	p.write("package.json", "{}")
 	p.run("npm", "install", "--no-audit", readSection(t, "docs/clients.md", "Node.js").find(`npm install (\S+) \.\./raftlock/sdk/node`), clone,
-		"jest@29.7.0", "typescript@5.9.3", "@types/node@18.19.130", "esbuild@0.25.10")
+		"jest@30.5.2", "@types/node@26.6.13", "esbuild@0.28.2",
+		"typescript@5.9.3") // later ones read "exports" with every --module, and would not try "typesVersions"
 
 	p.write("app.test.js", `const { Client } = require('raftlock'), { startAgent } = require('raftlock/testing');
 		test('with fake timers', () => { jest.useFakeTimers(); return `+use+`; }, 60_000);`)

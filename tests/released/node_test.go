@@ -46,7 +46,7 @@ func compileTypeScript(t *testing.T, program string) string {
 	); err != nil {
 		t.Fatal(err)
 	}
-	tsc := exec.CommandContext(t.Context(), "node", filepath.Join(sdk, "node_modules", "typescript", "lib", "tsc.js"), "--strict", "--target", "es2022", "--module", "nodenext",
+	tsc := exec.CommandContext(t.Context(), "node", filepath.Join(sdk, "node_modules", "typescript", "lib", "tsc.js"), "--strict", "--target", "es2026", "--module", "nodenext",
 		"--typeRoots", filepath.Join(sdk, "node_modules", "@types"), "--types", "node", "--skipLibCheck", "program.mts")
 	tsc.Dir = project
 	if out, err := tsc.CombinedOutput(); err != nil {

@@ -42,7 +42,7 @@ export async function acquire(session: Session, name: string, options: LockOptio
   const watch = setInterval(explainWait(session, name, own, options.permits), LOOK_MS);
   const forget = onAbort([signal], () => giveUp('CANCELLED', 'the wait was aborted'));
   session.ask(request);
-  await request.decided;
+  await request.decided.promise;
   clearTimeout(timeout);
   clearTimeout(watch);
   forget();

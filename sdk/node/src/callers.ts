@@ -18,5 +18,4 @@ export function callAs<T>(id: symbol, work: () => T): T {
 
 export function forgetCaller(id: symbol): void {
   running.delete(id);
-  if (running.size === 0) context.disable(); // before Node.js 24, it slows down every promise
 }

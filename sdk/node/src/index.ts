@@ -107,7 +107,7 @@ export class Client implements AsyncDisposable {
     checkNoMore('connect(timeoutMs)', rest);
     const probe = new Request('', {});
     this.#session.ask(probe);
-    await within(timeoutMs, probe.decided);
+    await within(timeoutMs, probe.decided.promise);
     this.#session.release(probe, 'TIMEOUT', `no session in ${timeoutMs} ms: ${this.#session.trouble}`);
     if (probe.error?.reason !== 'OK') throw probe.error;
   }

@@ -30,7 +30,7 @@ export class Lock implements AsyncDisposable {
     this.#trace = trace;
     // The registry keeps the hold, whose listeners and errors can refer to this handle. Neither would ever be collected.
     dropped.register(this, [session, hold], hold);
-    void hold.gone.then(() => dropped.unregister(hold));
+    void hold.gone.promise.then(() => dropped.unregister(hold));
   }
 
   /** @internal */
@@ -104,7 +104,7 @@ export class Lock implements AsyncDisposable {
       span?.end(() => ({ session: session.id, outcome: 'refused' }), hold.error);
       rethrow(hold.error);
     }
-    const confirmed = await within(PATIENCE_MS, hold.gone);
+    const confirmed = await within(PATIENCE_MS, hold.gone.promise);
     const late = confirmed ? undefined : new Error(`the release of lock "${hold.name}" is not confirmed yet`);
     span?.end(() => ({ session: session.id, outcome: late ? 'unknown' : 'released' }), late);
     if (late) session.warnings.emit('release', late.message);

@@ -55,7 +55,7 @@ export function clientOptions(options: ClientOptions | undefined): { socket?: st
   check(isGrace, 'graceMs must be from 0 to 2147483647', graceMs);
   check(given == null || typeof given === 'string', 'socket must be a path', given);
   const socket = (given || process.env.RAFTLOCK_SOCKET || undefined)?.replace(/^unix:(\/\/)?/, '');
-  // Some versions of Node.js would shorten a longer path.
+  // A longer path does not fit into the address of a socket.
   const isPath = socket === undefined || (socket !== '' && Buffer.byteLength(socket) <= 108);
   check(isPath, 'socket must be a path of 1 to 108 bytes', socket);
   return { socket, ttlMs: ttlMs ?? 10_000, graceMs: graceMs ?? 5000 };

@@ -17,7 +17,7 @@ export class OwnHolds {
   add(hold: Request): void {
     const same = holds.get(this.#key) ?? new Set();
     holds.set(this.#key, same.add(hold));
-    void hold.gone.then(() => same.delete(hold) && same.size === 0 && holds.delete(this.#key));
+    void hold.gone.promise.then(() => same.delete(hold) && same.size === 0 && holds.delete(this.#key));
   }
 
   /** Returns the oldest hold, if the process has all permits. */

@@ -25,18 +25,12 @@ export class Request {
   loss?: { lost: true; cause?: 'maximum_time' };
   /** Why the wait or the handle is over. It is set once. */
   error?: RaftLockError;
-  markDecided = () => {};
   /** Resolves when the lock is granted or the request is over. */
-  readonly decided = new Promise<void>((resolve) => {
-    this.markDecided = resolve;
-  });
+  readonly decided = Promise.withResolvers<void>();
   readonly over = new AbortController();
   readonly revoked = new AbortController();
   readonly asked = new AbortController();
-  markGone = () => {};
-  readonly gone = new Promise<void>((resolve) => {
-    this.markGone = resolve;
-  });
+  readonly gone = Promise.withResolvers<void>();
   #endKeeping?: () => void;
   readonly #site = new CallSite(Request);
 
@@ -82,7 +76,7 @@ export class Request {
     this.error.queued = reason === 'TIMEOUT' && this.queued !== undefined;
     this.error.drained = cause === 'DRAINED';
     this.#site.forget();
-    this.markDecided();
+    this.decided.resolve();
     abortSoon(this.over, this.error);
   }
 

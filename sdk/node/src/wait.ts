@@ -22,11 +22,9 @@ export function within(ms: number, promise: Promise<unknown>, keepsAlive = true)
 
 /** Waits for this long, or until one of the signals aborts. */
 export async function pause(ms: number, ...signals: Signal[]): Promise<void> {
-  let forget = () => {};
-  const aborted = new Promise((resolve) => {
-    forget = onAbort(signals, resolve);
-  });
-  await within(ms, aborted);
+  const aborted = Promise.withResolvers();
+  const forget = onAbort(signals, aborted.resolve);
+  await within(ms, aborted.promise);
   forget();
 }
 

@@ -22,11 +22,8 @@ class Run {
   returned = false;
   /** Keeps the process alive until the work returns or is overdue, or the grace of close() ends. */
   timer = setInterval(() => {}, PATIENCE_MS);
-  markFinished = () => {};
   /** Resolves when the work has returned, and its lock is released. */
-  readonly finished = new Promise<void>((resolve) => {
-    this.markFinished = resolve;
-  });
+  readonly finished = Promise.withResolvers<void>();
 
   constructor(
     readonly hold: Request,
@@ -100,7 +97,7 @@ export class Works {
       return result;
     } finally {
       this.#running.delete(run);
-      run.markFinished();
+      run.finished.resolve();
     }
   }
 
@@ -110,7 +107,7 @@ export class Works {
     const runs = [...this.#running];
     await Promise.resolve(); // the work's listeners may call close too
     for (const run of runs) run.tell(run.hold.describe(CLOSED));
-    await within(graceMs, Promise.all(runs.map((run) => run.finished)));
+    await within(graceMs, Promise.all(runs.map((run) => run.finished.promise)));
     for (const { id, hold, timer, returned } of runs) {
       forgetCaller(id);
       timer.unref();
