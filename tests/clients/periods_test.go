@@ -22,7 +22,7 @@ var printedRun = regexp.MustCompile(`ran at (\d+)\n`)
 
 func TestNodeSchedule(t *testing.T) {
 	p := newNodeProject(t)
-	p.run("npm", "install", "--no-audit", "node-cron@4.6.0")
+	p.run("npm", "install", "--no-audit", "node-cron@4.7.0")
 	recipe := readSection(t, "docs/schedulers.md", "Node.js").code("js")
 	recipe = replace(t, recipe, `0 3 `, `*/10 * * `)
 	recipe = replace(t, recipe, `600_000`, `3000`)

@@ -26,6 +26,6 @@ func TestReactive(t *testing.T) {
 	}
 	p.run("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", classPath, "-d", "classes", "Locks.java")
 	p.run("java", noPerfData, "-XX:TieredStopAtLevel=1", "-cp", classPath, "org.jetbrains.kotlin.cli.jvm.K2JVMCompiler",
-		"-no-stdlib", "-no-reflect", "-Werror", "-jvm-target", "17", "-cp", classPath, "-d", "classes", "WithLock.kt", "Trials.kt")
+		"-no-stdlib", "-no-reflect", "-Werror", "-jvm-target", "25", "-cp", classPath, "-d", "classes", "WithLock.kt", "Trials.kt")
 	p.expect(`all trials passed\n$`, "java", noPerfData, "-Dreactor.schedulers.defaultBoundedElasticSize=20", "-cp", classPath, "TrialsKt")
 }

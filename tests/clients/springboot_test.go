@@ -19,7 +19,7 @@ import (
 // other tasks. One instance starts a slow task and many @Async calls just before each run is due.
 func TestSpringBoot(t *testing.T) {
 	const period, minimumTime = 20, 10 // the recipe's, in seconds
-	for boot, shedLock := range map[string]string{"3.5.16": "6.10.0", "4.2.0": "7.2.0"} {
+	for boot, shedLock := range map[string]string{"3.5.16": "6.10.0", "4.2.0": "7.12.0"} {
 		p := project{t: t, dir: t.TempDir(), agent: &devagent.Agent{}}
 		classPath := buildBootApplication(p, boot, shedLock) // one at a time, because they share Maven's repository
 		t.Run(boot, func(t *testing.T) {

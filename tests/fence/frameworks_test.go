@@ -29,7 +29,7 @@ func TestFrameworks(t *testing.T) {
 	}
 	s.run(t, "MariaDB", followMariaDB)
 	s.run(t, "Sequelize", func(p *project) {
-		p.useNode("sequelize@6.37.8 pg@8.23.1 mysql2@3.26.1")
+		p.useNode("sequelize@6.37.8 pg@8.23.1 mysql2@3.27.0")
 		const send = `send() { node -e "
 			const db = new (require('sequelize'))({ username: 'app', $2 });
 			db.query(fs.readFileSync('$1', 'utf8')).then(() => db.close());"; };`

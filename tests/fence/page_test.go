@@ -83,7 +83,7 @@ END
 
 func followKnex(p *project) {
 	code := blocks(p.t, recipes, "knex", 2)
-	p.useNode("pg@8.23.1 knex@3.3.0 mysql2@3.26.1")
+	p.useNode("pg@8.23.1 knex@3.3.0 mysql2@3.27.0")
 	p.write("migrations/2_fence.mjs", code[0])
 	p.write("knexfile.js", "module.exports = { client: 'pg', connection: {}, migrations: { loadExtensions: ['.mjs'] } };")
 	p.installs("cp fence.sql migrations; node_modules/.bin/knex migrate:latest")
@@ -112,7 +112,7 @@ func (p *project) mariaDBDriver() (jars []string) {
 func followIORedis(p *project) {
 	keys := startRedis(p.t)
 	p.env = append(p.env, "REDIS_URL="+keys.Socket)
-	p.useNode("ioredis@5.8.2")
+	p.useNode("ioredis@6.2.0")
 	p.succeeds(blocks(p.t, reference, "Redis and Valkey", 1)[0])
 	p.write("report.mjs", blocks(p.t, recipes, "ioredis", 1)[0])
 	p.writesUntilStale(keys, "node report.mjs", "1", "Error: "+staleToken)

@@ -9,7 +9,7 @@
     <dependency>
       <groupId>org.jetbrains.kotlin</groupId>
       <artifactId>kotlin-compiler-embeddable</artifactId>
-      <version>2.4.21</version>
+      <version>2.5.0</version>
     </dependency>
     <dependency>
       <groupId>org.jetbrains.kotlinx</groupId>
@@ -19,12 +19,12 @@
     <dependency>
       <groupId>io.projectreactor</groupId>
       <artifactId>reactor-core</artifactId>
-      <version>3.8.9</version>
+      <version>3.9.1</version>
     </dependency>
     <dependency>
       <groupId>org.springframework.integration</groupId>
       <artifactId>spring-integration-core</artifactId>
-      <version>6.5.3</version>
+      <version>7.2.1</version>
     </dependency>
     <dependency>
       <groupId>io.reactivex.rxjava3</groupId>
@@ -34,7 +34,7 @@
     <dependency>
       <groupId>io.smallrye.reactive</groupId>
       <artifactId>mutiny</artifactId>
-      <version>3.3.0</version>
+      <version>3.3.2</version>
     </dependency>
   </dependencies>
 </project>

@@ -19,6 +19,7 @@ public final class App {
         new Reports(client, new JdbcTemplate(db)).addLine(System.getenv("LINE"));
       }
     }
+    System.setProperty("liquibase.analytics.enabled", "false"); // or it sends usage data
     for (String changelog : List.of(args).subList(1, args.length)) {
       var liquibase = new SpringLiquibase();
       liquibase.setDataSource(db);
