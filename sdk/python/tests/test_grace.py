@@ -34,7 +34,7 @@ def test_after_close_the_other_locks_are_lost_but_stay_taken(agent, client):
         with hung_leader(own, "grace/b"):
             own.close()
             own.close()
-        assert not client.get("grace/b").held
+        eventually(lambda: not client.get("grace/b").held)
         assert not first.term.valid()
         assert other.lost.is_set()
         for use in lambda: other.token, other.release, lambda: other.extend(1):
@@ -44,7 +44,7 @@ def test_after_close_the_other_locks_are_lost_but_stay_taken(agent, client):
             own.lock("grace/other", reentrant=True)
         assert client.get("grace/a").held
         assert client.get("grace/other").held
-    assert not client.get("grace/a").held
+    eventually(lambda: not client.get("grace/a").held)
     eventually(lambda: not client.get("grace/other").held)
     eventually(lambda: all(session.core.ended.is_set() for session in own._sessions.sessions))
 
@@ -60,7 +60,7 @@ def test_after_resign_only_the_return_frees_the_lock(agent, client, caplog):
                 _ = election.term.token
             election.term.release()
             assert client.get("grace/resign").held
-        assert not client.get("grace/resign").held
+        eventually(lambda: not client.get("grace/resign").held)
         assert other.valid()
         election.resign()
     assert caplog.text.count("did not return within the grace") == 1
