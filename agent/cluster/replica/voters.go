@@ -32,7 +32,9 @@ func (l *leading) voters(members *linkpb.MembersAnswer) (self succession.Voter, 
 			Leaving: a.Leaving || a.Server.GetForwarder(), Preferred: a.Server.GetPreferLeader(), LedSlowly: a.PreferredWaitNanos[m.ServerId] > 0,
 			Reports: m.Vitals != nil, NoRoom: m.NoRoom, Slow: vitals.Faster(members.Servers, m) != nil, Faster: slices.Contains(faster, m),
 		}
-		v.Name = cmp.Or(v.Name, cfg.NameOf(v.ID), v.ID)
+		if v.Name == "" { // NameOf reads the list of all agents
+			v.Name = cmp.Or(cfg.NameOf(v.ID), v.ID)
+		}
 		others = append(others, v)
 	}
 	return self, others
