@@ -183,8 +183,8 @@ func TestCurlMistakes(t *testing.T) {
 		advice string
 	}{
 		{"no JSON", "/locks/acquire", []string{"--data", "key=x"}, 400, "INVALID", "such as {"},
-		{"a field missing", "/locks/acquire", []string{"--data", `{"owner":"me","ttl":"30s"}`}, 400, "INVALID", "key: must be given; acquire takes key"},
-		{"a field nobody knows", "/locks/acquire", []string{"--data", `{"key":"x","owner":"me","ttl":"30s","tll":"1s"}`}, 400, "INVALID", "it takes key, ttl and optionally owner"},
+		{"a field missing", "/locks/acquire", []string{"--data", `{"owner":"me","ttl":"30s"}`}, 400, "INVALID", "key: must be given"},
+		{"a field nobody knows", "/locks/acquire", []string{"--data", `{"key":"x","owner":"me","ttl":"30s","tll":"1s"}`}, 400, "INVALID", "no such field; it takes key, ttl, owner"},
 		{"a ttl without unit", "/locks/acquire", []string{"--data", `{"key":"x","owner":"me","ttl":30}`}, 400, "INVALID", "with a unit, such as \"30s\""},
 		{"a ttl of nothing", "/locks/acquire", []string{"--data", `{"key":"x","owner":"me","ttl":"0s"}`}, 400, "INVALID", "give a duration between 200ms"},
 		{"another method", "/locks/acquire", []string{"--request", "DELETE"}, 405, "INVALID", "use GET, HEAD, POST"},
