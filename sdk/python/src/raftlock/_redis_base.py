@@ -61,7 +61,7 @@ except ImportError:
 
 __all__ = ["AGENT_TIMEOUT", "Attempt", "BaseLock", "LockError", "LockNotOwnedError", "Time"]
 
-type Time = float | timedelta
+Time = float | timedelta
 
 # The longest wait of a request without a session, in seconds.
 _WAIT_MAX = 24 * 3600.0
@@ -209,6 +209,7 @@ class BaseLock[C: (Client, AsyncClient)]:
     """The state of a lock. The methods that talk to the agent block, and any thread can run them."""
 
     _client_class: type[C]
+    client: C
 
     def __init__(
         self,
@@ -223,7 +224,7 @@ class BaseLock[C: (Client, AsyncClient)]:
     ) -> None:
         if not isinstance(client, self._client_class):
             raise TypeError(f"client must be a raftlock.{self._client_class.__name__}, got {client!r}")
-        self.client: C = client
+        self.client = client
         self.name: Any = name
         self.timeout = timeout
         self.sleep = sleep
