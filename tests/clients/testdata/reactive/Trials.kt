@@ -79,7 +79,7 @@ suspend fun manyCallersTakeTurns(locked: Recipe) = coroutineScope {
 suspend fun cancelledWaitIsUndone(locked: Recipe) = coroutineScope {
   val ran = AtomicBoolean()
   rival.lock("cancelled").use {
-    val call = launch { locked("cancelled") { ran.set(true) } }
+    val call = launch { val _ = locked("cancelled") { ran.set(true) } }
     until("the caller waits") { waiters("cancelled") == 1 }
     call.cancelAndJoin()
     until("the wait is undone") { waiters("cancelled") == 0 }
@@ -96,7 +96,7 @@ suspend fun cancellationMeetsTheGrant(locked: Recipe) = coroutineScope {
   repeat(rounds) { round ->
     val gate = rival.lock("race")
     val before = worked.get()
-    val call = launch(Dispatchers.Default) { locked("race") { worked.incrementAndGet() } }
+    val call = launch(Dispatchers.Default) { val _ = locked("race") { worked.incrementAndGet() } }
     until("the caller waits") { waiters("race") == 1 }
     val closing = CompletableFuture.runAsync(gate::close)
     LockSupport.parkNanos(pauseNanos.toLong())
@@ -118,7 +118,7 @@ suspend fun failedWorkReleases(locked: Recipe) {
 
 suspend fun cancelledWorkKeepsItsLock(locked: Recipe) = coroutineScope {
   val (began, gate) = List(2) { CompletableFuture<Unit>() }
-  val call = launch { locked("working") { began.complete(Unit); gate.join() } }
+  val call = launch { val _ = locked("working") { began.complete(Unit); gate.join() } }
   began.await()
   call.cancel()
   expectHeldUntil(gate, "working")
@@ -163,7 +163,8 @@ fun reactorPassesItsContextAndLocksForEachSubscriber() {
   expect("the second token is higher", second.second > first.second, true)
 }
 
-fun <T> executeLocked(work: () -> T): T = RaftLockRegistry(client, "").executeLocked("late", CheckedCallable<T, Exception>(work))
+@Suppress("UNCHECKED_CAST") // Spring Integration 7 declares the result nullable
+fun <T> executeLocked(work: () -> T): T = RaftLockRegistry(client, "").executeLocked("late", CheckedCallable<T, Exception>(work)) as T
 
 fun isRefused(call: () -> Any?) = runCatching(call).exceptionOrNull()?.let { it as? IllegalStateException ?: throw it } != null
 
@@ -175,7 +176,7 @@ suspend fun executeLockedAwaitsOrRefusesLateWork() = coroutineScope {
     listOf(Observable.fromCallable(step), Single.fromCallable(step), Maybe.fromCallable(step), Completable.fromCallable(step)) +
     listOf(Uni.createFrom().item(1).map { step() })
   for (result in lazy) expect("$result is refused", isRefused { executeLocked { result } }, true)
-  expect("a job that needs this thread is refused", isRefused { executeLocked { launch { step() } } }, true)
+  expect("a job that needs this thread is refused", isRefused { executeLocked { launch { val _ = step() } } }, true)
   lazyJob.cancel()
   yield()
   expect("refused work ran", ran.get(), false)
