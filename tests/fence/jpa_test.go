@@ -87,7 +87,8 @@ func (p *project) outlastsAFullPool() {
 
 // startJPA runs the application with a recipe, and with further options of the JVM.
 func (p *project) startJPA(recipe, options string) (stop func()) {
-	p.write("shop/Reports.java", recipe)
+	// outlastsAFullPool needs the printed timeout, which p.write would raise.
+	must(p.t, os.WriteFile(filepath.Join(p.dir, "shop", "Reports.java"), []byte(recipe), 0o600))
 	p.succeeds("rm -f port; javac -proc:none -Xlint:all,-path,-classfile -Werror shop/*.java")
 	cmd := exec.Command("bash", "-c", "exec java -Djava.io.tmpdir=$PWD "+options+" shop.App --server.address=127.0.0.1 --server.port=0 "+
 		"--spring.datasource.url='jdbc:postgresql://"+relay(p.t, p.pg.Socket)+"/postgres?user=app'")
