@@ -12,10 +12,12 @@ python-docs: $(PYTHON_DOCS)/$(MADE)
 node-docs: node-tools
 	npm install --prefix $(BIN)/typedoc --ignore-scripts --no-audit --no-fund typedoc@0.28.20 typescript@6.0.3
 	cd sdk/node && ../../$(BIN)/typedoc/node_modules/.bin/typedoc --treatWarningsAsErrors --out ../../$(SDK_DOCS)/node
+# Maven leaves javadoc's fonts out, but the style sheet still imports them.
 java-docs:
 	@$(HOST) java maven
 	$(MVN) javadoc:javadoc
 	mkdir -p $(SDK_DOCS) && rm -rf $(SDK_DOCS)/java && cp -r sdk/java/target/reports/apidocs $(SDK_DOCS)/java
+	sed -i '/^@import.*dejavu/d' $(SDK_DOCS)/java/resource-files/stylesheet.css
 
 PYTHON_SITE := $(BIN)/python-site
 SITE_STAGE  := $(BIN)/site
