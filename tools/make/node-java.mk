@@ -2,6 +2,8 @@
 
 NODE_TOOLS := sdk/node/node_modules/.installed
 MVN        := mvn --batch-mode --no-transfer-progress -Dmaven.repo.local='$(CURDIR)/$(BIN)/maven' --file sdk/java
+# Libraries come only from Maven Central, whatever repositories their own POMs name. This reaches the tests too.
+export MAVEN_ARGS += --ignore-transitive-repositories
 
 # npm ignores a failed download of the compiler's binary, so this runs it once.
 $(NODE_TOOLS): sdk/node/package-lock.json
