@@ -80,13 +80,31 @@ func candidatesFor(bind string) ([]netip.Addr, error) {
 	device, err := net.InterfaceByName(bind)
 	if err != nil {
 		return nil, typed.Flagf("--bind", "%q is not an IP address, a subnet or an interface: give an address without a port, "+
-			"a subnet such as 10.0.0.0/16, or one of this host's interfaces (ip address lists them)", bind)
+			"a subnet such as 10.0.0.0/16, or one of this host's interfaces (%s)", bind, interfaceNames())
 	}
 	own, err := device.Addrs()
 	if err != nil {
 		return nil, typed.Flagf("--bind", "%s: list the interface's addresses: %w", bind, err)
 	}
 	return ofInterface(ipsOf(own)), nil
+}
+
+// interfacesNamedMax is how many interfaces an error lists.
+const interfacesNamedMax = 8
+
+func interfaceNames() string {
+	all, err := net.Interfaces()
+	if err != nil {
+		return err.Error()
+	}
+	var names []string
+	for _, device := range all {
+		names = append(names, device.Name)
+	}
+	if len(names) > interfacesNamedMax {
+		names = append(names[:interfacesNamedMax], "...")
+	}
+	return strings.Join(names, ", ")
 }
 
 // refuseLinkLocal refuses IPv6 link-local addresses. They work only with a zone, which means nothing on other hosts.
