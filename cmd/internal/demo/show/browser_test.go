@@ -70,6 +70,7 @@ func TestPageInBrowser(t *testing.T) {
 	// On a narrow page no button moves away while the lock goes from one to the next.
 	p.Picture(600, 800, false)
 	p.Until(`document.querySelector("#hosts .holds") && new Set([...document.querySelectorAll("#hosts > li")].map((e) => e.offsetHeight)).size === 1`)
+	p.Until(`document.querySelector("#hosts .holds") && new Set([...document.querySelectorAll(".worker button")].map((e) => e.offsetTop - e.closest("li").offsetTop)).size === 1`)
 
 	p.Click("Kill n3")
 	end()
