@@ -49,13 +49,14 @@ def use(token: int) -> None:
         send(logbook, "POST", "/", headers=headers)
 
 
-# Each turn has its own request id, and so its own owner and token. A retry keeps the id, and so its place.
+# Each turn has its own request id, and so its own token. A retry keeps the id, and so its place.
 turn = uuid.uuid4().hex
 while True:
     say("waits")
     try:
         status, answer = send(agent, "POST", "/locks/acquire", {
-            "key": "logbook", "ttl": TTL, "wait": "30s", "request_id": turn, "metadata": {"command": name}})
+            "key": "logbook", "owner": name, "ttl": TTL, "wait": "30s", "request_id": turn,
+            "metadata": {"command": name}})
         if status == 200:
             turn = uuid.uuid4().hex
             token = json.loads(answer)["lock"]["version"]
