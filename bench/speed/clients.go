@@ -79,16 +79,17 @@ func jsonClient(t *trial) {
 		return load.Each(2, func(int) error { return load.Times(scriptBatch/2, lock) })
 	})
 	t.Listing("JSON's list, for each lock", t.Size, t.Size, func() (n int, err error) {
-		for after := ""; ; {
+		for query := ""; ; {
 			var page struct {
 				Locks []struct{}
 				Next  string
 			}
-			text, err := load.Body(web.Get("http://localhost/locks?after=" + url.QueryEscape(after)))
+			text, err := load.Body(web.Get("http://localhost/locks" + query))
 			err = cmp.Or(err, json.Unmarshal(text, &page))
-			if n, after = n+len(page.Locks), page.Next; err != nil || after == "" {
+			if n += len(page.Locks); err != nil || page.Next == "" {
 				return n, err
 			}
+			query = "?after=" + url.QueryEscape(page.Next)
 		}
 	})
 }
