@@ -61,8 +61,8 @@ while True:
             turn = uuid.uuid4().hex
             token = json.loads(answer)["lock"]["version"]
             use(token)
+            say("rests")  # first, because without a quorum the release outlasts the lease
             send(agent, "POST", "/locks/release", {"key": "logbook", "version": token})
-            say("rests")
     except (OSError, http.client.HTTPException):
         say("waits")  # for the agent, which may be down
     time.sleep(REST_TIME)
