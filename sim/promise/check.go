@@ -5,6 +5,7 @@ package promise
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/raftlock/raftlock/fsm"
@@ -52,7 +53,8 @@ func (w *world) checkSDK() string {
 		return ""
 	}
 	ttl := time.Duration(s.TTLNanos)
-	if low, high := c.sdk.TTLs(); ttl < low || ttl > high {
+	// A late open can create an ended session again, with its first TTL and without its locks.
+	if low, high := c.sdk.TTLs(); (ttl < low || ttl > high) && !slices.ContainsFunc(w.log, w.endsSession) {
 		return fmt.Sprintf("the client counts on a TTL of %v to %v, but the log has %v", low, high, ttl)
 	}
 	for lock, name := range names {
@@ -62,6 +64,12 @@ func (w *world) checkSDK() string {
 		}
 	}
 	return ""
+}
+
+func (w *world) endsSession(e entry) bool {
+	return slices.ContainsFunc(e.commands(), func(c *command.Command) bool {
+		return c.GetEnd() != nil && string(c.Session) == string(w.scenario.session[:])
+	})
 }
 
 // checkHold checks that a valid lock is in the log, and that no leader may take it before its deadline.
