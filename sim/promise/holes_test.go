@@ -17,7 +17,6 @@ import (
 var holes = []string{
 	"agent-repeat-restarts",
 	"leader-gone-logged",
-	"leader-release-renewed",
 	"leader-release-taken",
 	"leader-release-withdrawn",
 	"sdk-resume-covers",
