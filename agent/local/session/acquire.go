@@ -87,6 +87,7 @@ func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duratio
 	switch st.State {
 	case command.Standing_STATE_WAITING:
 		e.position = st.Position
+		s.count(e)
 		e.spans.Waiting(e.lock, st.Position, e.wantedMode())
 		e.timeline.Queued(st.Position, e.wantedMode(), now)
 		s.meter.queued(e)
@@ -97,6 +98,7 @@ func (s *session) updateAcquire(e *entry, st *command.Standing, now time.Duratio
 	case command.Standing_STATE_HELD:
 		news := st.Asked && (!e.asked || e.why != st.Reason || e.by != st.By)
 		e.grant = max(e.grant, grantUnreported)
+		s.count(e)
 		e.note(st)
 		e.claim.Granted(st.Token, now)
 		e.spans.Granted(st.Token)
@@ -152,6 +154,7 @@ func (s *session) reportHold(e *entry, now time.Duration) {
 		return // revoked before it was reported: the leader ends the hold
 	}
 	s.lease.report(e)
+	s.count(e)
 	delete(s.unreported, e.seq)
 	s.meter.granted(e)
 	s.noteHeld(e)

@@ -110,6 +110,11 @@ func (l *holderLease) deadlineToReport(e *entry) time.Duration {
 // latest returns an upper bound on the deadlines of all holds.
 func (l *holderLease) latest() time.Duration { return max(l.deadline, l.earlierDeadline) }
 
+// noneExpired returns true only if no hold's deadline has passed. It does not look at the holds, so false proves nothing.
+func (l *holderLease) noneExpired(now time.Duration) bool {
+	return now < l.soonest || now < l.deadline && len(l.revoked) == 0
+}
+
 // expire marks every reported hold whose deadline has passed as lost. It also runs on every Tick
 // and on every request.
 func (l *holderLease) expire(now time.Duration) {

@@ -17,6 +17,7 @@ import (
 func (s *session) holdsLost(lost []*entry) {
 	expired := 0
 	for _, e := range lost {
+		s.count(e)
 		givenBack := !e.revoked && !s.endingOf(e, onDeadline).isLoss() // in time, but not applied yet
 		if !e.revoked && !givenBack {
 			expired++

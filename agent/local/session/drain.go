@@ -189,7 +189,7 @@ func (h *Host) Waiters() []Waiter {
 	var out []Waiter
 	for _, s := range h.sessions {
 		for _, e := range s.entries {
-			if e.acquire && e.answered && !e.held() && !e.lost {
+			if e.countedAs == countedAsWait {
 				out = append(out, Waiter{Lock: e.lock, Identity: s.opener.peer.Identity(), PID: s.opener.peer.Process().GetPid()})
 			}
 		}

@@ -47,6 +47,7 @@ type entry struct {
 	audited   uint64      // the token that the audit log recorded for the grant
 	clientEnd api.HoldEnd // why the client has stopped using the hold, if it has said so
 	measured  measured
+	countedAs countedAs
 	timeline  *explain.Timeline // nil unless it is an unfinished acquire
 	spans     *uplink.Spans     // nil if not traced, or once the grant is reported
 	// releasing has the spans of the request that released the hold.

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/translate"
@@ -208,50 +207,4 @@ func (s *session) holds() bool {
 		}
 	}
 	return false
-}
-
-// Census says how many sessions, waits and holds an agent has now.
-type Census struct {
-	// Sessions counts attached sessions, Waits queued acquires, and Holds the holds whose deadline
-	// has not passed.
-	Sessions, Waits, Holds int
-}
-
-// Census scans every session, so it is meant for scrapes and not for the request path.
-func (h *Host) Census() Census {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	var c Census
-	now := h.cfg.Clock()
-	for _, s := range h.sessions {
-		if s.attachment.wasAccepted() {
-			c.Sessions++
-		}
-		for _, e := range s.entries {
-			switch {
-			case e.inUse() && now < s.lease.deadlineOf(e):
-				c.Holds++
-			case e.acquire && !e.held() && e.position > 0:
-				c.Waits++
-			}
-		}
-	}
-	return c
-}
-
-// HoldAges lists the holds that Census counts. The grant of a hold from before this agent's start is not
-// known, so its age counts from the first call that saw it.
-func (h *Host) HoldAges() (holds []measure.Hold) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	now := h.cfg.Clock()
-	for _, s := range h.sessions {
-		for _, e := range s.entries {
-			if m := &e.measured; e.inUse() && now < s.lease.deadlineOf(e) {
-				m.seen = cmp.Or(m.seen, now)
-				holds = append(holds, measure.Hold{Lock: e.lock, Age: now - cmp.Or(m.granted, m.seen)})
-			}
-		}
-	}
-	return holds
 }

@@ -303,6 +303,7 @@ func BenchmarkCensus(b *testing.B) {
 		s.attachment.number, s.lease.deadline = 1, time.Second
 		for seq := range uint64(each) {
 			s.entries[seq] = &entry{seq: seq, acquire: true, grant: grantReported}
+			s.count(s.entries[seq])
 		}
 		h.sessions[s.id] = s
 	}

@@ -60,6 +60,7 @@ func (s *session) releaseWithoutSequence(c *command.Command, t *api.Trace) {
 			}
 		}
 		held.lost = true
+		s.count(held)
 	}
 	if room { // otherwise the application retries the release after a reconnect
 		s.repeatUntilApplied(k, c)

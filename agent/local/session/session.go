@@ -31,6 +31,8 @@ type session struct {
 	unbound bool
 
 	entries map[uint64]*entry // by sequence
+	// counts has the number of its waits and holds; see census.go. The one for notCounted means nothing.
+	counts [countedAsHold + 1]int
 	// unreported has the grants that were not sent to the application yet; see reportHold.
 	unreported map[uint64]*entry
 	repeated   map[repeatedKey]*command.Command
@@ -100,6 +102,7 @@ func (s *session) remove(seq uint64, outcome string, why api.Reason) {
 func (s *session) drop(e *entry) {
 	delete(s.entries, e.seq)
 	delete(s.unreported, e.seq)
+	s.count(e)
 	e.delivery.Withdraw()
 	s.lease.forget(e)
 	e.claim.End()

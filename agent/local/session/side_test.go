@@ -67,6 +67,7 @@ func (s *side) start(incarnation uint64) {
 
 // stop ends the incarnation, and the streams that it served.
 func (s *side) stop() {
+	s.checkCounts()
 	s.h.Close()
 	for _, a := range s.apps {
 		a.Close()
@@ -106,6 +107,7 @@ func (s *side) pass(d time.Duration) {
 
 // frames returns what the Host has sent since the last call.
 func (s *side) frames() []*link.Up {
+	defer s.checkCounts()
 	synctest.Wait()
 	s.link.mu.Lock()
 	defer s.link.mu.Unlock()
@@ -151,6 +153,7 @@ func (s *side) beat() *linkpb.Beat {
 }
 
 func (s *side) down(frames ...*link.Down) {
+	defer s.checkCounts()
 	s.h.Receive(frames)
 	synctest.Wait()
 }

@@ -19,6 +19,7 @@ func (s *side) openedWith(id byte, n int) *app {
 	x := s.h.sessions[a.id]
 	for ; n > 0; n-- {
 		x.entries[x.next] = &entry{seq: x.next, acquire: true, answered: true, grant: grantReported, token: x.next}
+		x.count(x.entries[x.next])
 		x.next++
 	}
 	return a

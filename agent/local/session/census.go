@@ -1,0 +1,92 @@
+package session
+
+import (
+	"cmp"
+
+	"github.com/raftlock/raftlock/telemetry/measure"
+)
+
+// Census says how many sessions, waits and holds an agent has now.
+type Census struct {
+	// Sessions counts attached sessions, Waits queued acquires, and Holds the holds whose deadline
+	// has not passed.
+	Sessions, Waits, Holds int
+}
+
+// Census counts what the applications have. Its cost depends on the number of sessions, and not on their locks,
+// because probes and scrapes call it, and heartbeats wait meanwhile.
+func (h *Host) Census() Census {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.census()
+}
+
+// Count is like Census, but also counts the sessions that the cluster has not accepted yet.
+func (h *Host) Count() (sessions, holds, waits int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	c := h.census()
+	return len(h.sessions), c.Holds, c.Waits
+}
+
+func (h *Host) census() (c Census) {
+	now := h.cfg.Clock()
+	for _, s := range h.sessions {
+		if s.attachment.wasAccepted() {
+			c.Sessions++
+		}
+		c.Waits += s.counts[countedAsWait]
+		c.Holds += s.counts[countedAsHold]
+		if s.lease.noneExpired(now) {
+			continue
+		}
+		for _, e := range s.entries { // the next tick will mark these as lost
+			if e.inUse() && now >= s.lease.deadlineOf(e) {
+				c.Holds--
+			}
+		}
+	}
+	return c
+}
+
+// countedAs says in which of its session's counts an entry is.
+type countedAs uint8
+
+const (
+	notCounted countedAs = iota
+	countedAsWait
+	countedAsHold
+)
+
+// count moves e to the right count. Call it after e was queued, granted, reported, lost or dropped.
+func (s *session) count(e *entry) {
+	s.counts[e.countedAs]--
+	switch {
+	case e.lost || s.entries[e.seq] != e:
+		e.countedAs = notCounted
+	case e.reported():
+		e.countedAs = countedAsHold
+	case !e.held() && e.position > 0:
+		e.countedAs = countedAsWait
+	default:
+		e.countedAs = notCounted
+	}
+	s.counts[e.countedAs]++
+}
+
+// HoldAges lists the holds that Census counts. The grant of a hold from before this agent's start is not
+// known, so its age counts from the first call that saw it.
+func (h *Host) HoldAges() (holds []measure.Hold) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	now := h.cfg.Clock()
+	for _, s := range h.sessions {
+		for _, e := range s.entries {
+			if m := &e.measured; e.inUse() && now < s.lease.deadlineOf(e) {
+				m.seen = cmp.Or(m.seen, now)
+				holds = append(holds, measure.Hold{Lock: e.lock, Age: now - cmp.Or(m.granted, m.seen)})
+			}
+		}
+	}
+	return holds
+}
