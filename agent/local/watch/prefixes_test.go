@@ -448,7 +448,7 @@ func TestRepeatedPrefixKeepsNoOtherPollAsleep(t *testing.T) {
 	}
 }
 
-func TestHistoryGoesOnAfterAPageOfOtherLocks(t *testing.T) {
+func TestOtherLocksFillNoPageOfTheHistory(t *testing.T) {
 	r := NewReplica()
 	r.Applied(1, time.Now(), taken("quiet"))
 	r.Applied(2, time.Now(), taken(slices.Repeat([]string{"busy"}, PageMax)...))
@@ -457,7 +457,7 @@ func TestHistoryGoesOnAfterAPageOfOtherLocks(t *testing.T) {
 		page := r.Answer(t.Context(), &linkpb.WatchLocks{UpTo: upTo, Prefixes: [][]byte{[]byte("quiet")}})
 		pages, upTo = append(pages, names(page.Changes)), page.Position
 	}
-	if !slices.Equal(pages, []string{"", "quiet"}) {
+	if !slices.Equal(pages, []string{"quiet"}) {
 		t.Errorf("got the pages %.20q", pages)
 	}
 }
