@@ -12,10 +12,11 @@ import (
 
 // A long poll that names prefixes is also answered lagMax after it began, and after every lagChangesMax
 // changes. So a hub whose locks are quiet keeps a recent position, from which the next leader can go
-// on, even if that has restarted or has discarded many changes.
+// on, even if that has restarted or has discarded many changes. A new watcher makes the hub fetch all
+// changes since that position. They fit into one page, or the host's other watchers would wait for several.
 const (
 	lagMax        = time.Second
-	lagChangesMax = logMax / 8
+	lagChangesMax = PageMax
 )
 
 // Replica keeps the newest changes of one replica of the state. It implements
