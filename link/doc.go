@@ -5,8 +5,8 @@
 // (Protocol). So do those that an agent relays between two others (Detour, Mux.Relay).
 //
 // The rest of the tree sees only the interfaces in link.go, and Outbox, which queues the
-// frames for one end of a link. Client and Serve implement the interfaces with gRPC. A
-// simulation may use another implementation.
+// frames for one end of a link. Client and Serve implement the interfaces with gRPC, and
+// Self in memory, for an agent that calls itself. A simulation may use another implementation.
 //
 // The tenants' port (ServeTenants, DialTenant) carries only links, and does not use gRPC. Its peers are
 // not trusted: their messages are small, unknown fields are dropped, and a vanished one is noticed
@@ -49,4 +49,5 @@
 // calls of Handler. A Client has the goroutines of gRPC, and one that pings each silent connection. Close ends them. Each
 // link takes two goroutines at the leader as long as it lasts (one in the gRPC call, one
 // in the Handler), besides those that gRPC needs for itself. A relayed connection takes two.
+// Self runs each call of its Handler in a goroutine, and its Close waits for them.
 package link

@@ -62,7 +62,7 @@ type Daemon struct {
 	mux    *link.Mux
 	// client connects to the peer ports of other agents.
 	client  *link.Client
-	self    *link.Client // connects to this agent
+	self    *link.Self // connects to this agent
 	pool    *gossip.Pool
 	agent   *agent.Agent // nil in a tenant's sidecar, like the five fields above
 	local   localAgent
@@ -227,7 +227,7 @@ func (d *Daemon) openAgent() error {
 	d.mux.UseGate(handshakes)
 	connect := link.WithConnectTimeout(connectTCP)
 	d.client = link.NewClient(link.WithDetours(connect, d.secured))
-	d.self = link.NewClient(func(context.Context, string) (net.Conn, error) { return d.mux.DialSelf() })
+	d.self = link.NewSelf(func() link.Handler { return d.agent })
 	d.undo = append(d.undo, d.client.Close, d.self.Close)
 
 	cfg := agent.Config{
