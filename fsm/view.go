@@ -279,6 +279,9 @@ func (v *View) List(f Filter) (page []LockInfo, next string) {
 		}
 		scanned, last = scanned+1, l.name
 		if v.matchesFilter(l, f) {
+			if len(page) == listDefault {
+				page = slices.Grow(page, limit-len(page)) // append would copy a long page many times
+			}
 			found := v.describe(l)
 			page = append(page, found)
 			bytes += pageBytes(found)
