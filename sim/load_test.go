@@ -50,7 +50,7 @@ func loadCells() []loadCell {
 		{name: "slow disks, plain", disk: 250 * ms, rate: 200, goodput: 0.99},
 		{name: "slow disks, hasty neighbour", disk: 150 * ms, sessions: 1, rate: 300, timeout: 2 * s, hasty: true, goodput: 0.99},
 		{name: "slow disks, eight hosts", disk: 250 * ms, hosts: 8, sessions: 1, rate: 400, goodput: 0.99},
-		{name: "slow disks, nearly half the capacity", commands: 600, disk: 250 * ms, sessions: 4, rate: 150, timeout: 3 * s, settle: 10 * s, goodput: 0.4},
+		{name: "slow disks, nearly half the capacity", commands: 740, disk: 250 * ms, sessions: 4, rate: 150, timeout: 3 * s, settle: 10 * s, goodput: 0.4},
 		{name: "distant majority", majority: 250 * ms, sessions: 1, rate: 300, timeout: 500 * ms, goodput: 0.99},
 		{name: "distant majority, plain, hasty neighbour", majority: 250 * ms, rate: 200, hasty: true, goodput: 0.99},
 		{name: "distant leader", link: 400 * ms, sessions: 1, rate: 200, settle: 8 * s, goodput: 0.99},
