@@ -17,7 +17,7 @@ table() {
 }
 
 table 'Latency' -beside etcd,redlock -measure acquire -rtt 2ms -clients 1,16 -duration 1500ms
-table 'Locks and hand-offs per second' -beside etcd,redlock -measure acquire,hand-offs -clients 64 -contenders 16 -duration 1s
+table 'Locks and hand-offs per second' -beside etcd,redlock -measure acquire,hand-offs -clients 1,64,256 -contenders 16 -duration 1s
 table 'Reads' -measure reads -rtt 2ms -clients 1,16 -duration 1500ms
 table 'Shared sessions' -measure acquire,reads -clients 64 -share 16 -at voter -duration 1s
 table 'A short job' -measure run -duration 2s

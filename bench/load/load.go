@@ -14,9 +14,7 @@ import (
 const (
 	// Before a measurement, the workers run for duration/warmShare without being counted.
 	warmShare = 5
-	// retryPause is how long a persistent worker waits after an error.
-	retryPause = 10 * time.Millisecond
-	// graceTimeout is how long persistent workers may go on after the measurement until they succeed.
+	// graceTimeout is how long workers may go on after the measurement.
 	graceTimeout = time.Minute
 )
 
@@ -26,10 +24,8 @@ type Sample struct {
 	Elapsed time.Duration `json:"elapsed"`
 	P50     time.Duration `json:"p50"`
 	P99     time.Duration `json:"p99"`
-	// A worker's pause is its longest time without a completed operation: its failover time. These are the
-	// median and the maximum over all workers.
-	Pause        time.Duration `json:"pause"`
-	LongestPause time.Duration `json:"longest_pause"`
+	// Pause is the longest time that a worker was without a lock after a fault.
+	Pause time.Duration `json:"pause"`
 	// CPU is the CPU time of the cluster's processes, and Clients that of this process.
 	CPU     time.Duration `json:"cpu"`
 	Clients time.Duration `json:"clients"`
@@ -37,7 +33,7 @@ type Sample struct {
 	Threads int `json:"threads,omitempty"`
 	// Got is when Wait got the lock, by the host's clock.
 	Got time.Time `json:"got,omitzero"`
-	// Grants has, for each persistent worker, the times at which it got its lock.
+	// Grants has, for each worker of Probes, the times at which it got a lock.
 	Grants [][]time.Time `json:"grants,omitempty"`
 	Overload
 }
@@ -75,10 +71,8 @@ type load struct {
 type results struct {
 	isCounting atomic.Bool
 	stopped    atomic.Bool
-	mu         sync.Mutex // guards the rest
+	mu         sync.Mutex // guards took
 	took       []time.Duration
-	pauses     []time.Duration // one of each worker
-	grants     [][]time.Time   // see Sample
 }
 
 // run runs the workers. Each begins its next operation as soon as the last one was
@@ -120,47 +114,26 @@ func (l load) run(ctx context.Context) (Sample, error) {
 		return Sample{}, context.Cause(ctx)
 	}
 	slices.Sort(t.took)
-	slices.Sort(t.pauses)
 	s.Ops, s.Elapsed, s.P50, s.P99 = len(t.took), elapsed, quantile(t.took, 50), quantile(t.took, 99)
 	s.CPU, s.Clients = s.CPU-before.CPU, s.Clients-before.Clients
-	s.Pause, s.LongestPause = quantile(t.pauses, 50), quantile(t.pauses, 100)
-	s.Grants = t.grants
 	return s, nil
 }
 
 func (l load) work(ctx context.Context, w int, t *results) error {
 	var took []time.Duration
-	var pause time.Duration
-	var grants []time.Time
 	defer func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.took, t.pauses = append(t.took, took...), append(t.pauses, pause)
-		t.grants = append(t.grants, grants)
+		t.took = append(t.took, took...)
 	}()
-	last, isRepeating := time.Now(), false
-	for isLast := false; (!isLast || isRepeating) && ctx.Err() == nil; {
-		// A persistent worker makes one more operation, in case the failover has held up its release.
-		if isLast = t.stopped.Load(); isLast && !l.Persistent {
-			break
-		}
-		began := time.Now()
+	for !t.stopped.Load() && ctx.Err() == nil {
 		d, err := l.step(ctx, w)
-		if l.Persistent && d > 0 {
-			grants = append(grants, began.Add(d))
-		}
-		if isRepeating = err != nil && l.Persistent; isRepeating {
-			sleep.For(ctx, retryPause)
-			continue
-		}
 		if err != nil {
 			return err
 		}
 		if t.isCounting.Load() {
 			took = append(took, d)
 		}
-		now := time.Now()
-		pause, last = max(pause, now.Sub(last)), now
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package load
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -23,15 +22,12 @@ func (a *applications) probe(ctx context.Context, q Request) (Sample, error) {
 		all.Go(func() { s.Grants[w] = a.probeUntil(ctx, w, time.Now().Add(q.Duration)) })
 	}
 	all.Wait()
-	pauses := make([]time.Duration, q.Workers)
 	for w, grants := range s.Grants {
 		for i := 1; i < len(grants); i++ {
-			pauses[w] = max(pauses[w], grants[i].Sub(grants[i-1]))
+			s.Pause = max(s.Pause, grants[i].Sub(grants[i-1]))
 		}
 		s.Grants[w] = grants[1:] // without the start
 	}
-	slices.Sort(pauses)
-	s.Pause, s.LongestPause = quantile(pauses, 50), quantile(pauses, 100)
 	return s, ctx.Err()
 }
 

@@ -26,8 +26,8 @@ func TestProbesMeasureAnOutageThatOutlastsThem(t *testing.T) {
 		from := time.Now().Add(time.Second)
 		a := &applications{share: 1, list: []Application{losing{from: from, until: from.Add(outage)}}}
 		s, err := a.run(t.Context(), Request{Run: Probes, Workers: 1, Duration: 2 * time.Second})
-		if resumed := s.ResumedAfter(from).Sub(from); err != nil || s.LongestPause != outage || resumed != outage {
-			t.Errorf("paused for %v and resumed after %v, want %v: %v", s.LongestPause, resumed, outage, err)
+		if resumed := s.ResumedAfter(from).Sub(from); err != nil || s.Pause != outage || resumed != outage {
+			t.Errorf("paused for %v and resumed after %v, want %v: %v", s.Pause, resumed, outage, err)
 		}
 	})
 }

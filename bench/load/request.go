@@ -53,8 +53,6 @@ type Request struct {
 	// Rate is the number of Arrivals in a second. Meanwhile, one application takes a few locks at the servers in Quiet.
 	Rate  float64  `json:"rate,omitempty"`
 	Quiet []string `json:"quiet,omitempty"`
-	// Persistent workers repeat what failed until it succeeds.
-	Persistent bool `json:"persistent,omitempty"`
 	// Cluster has the ids of the server processes whose CPU time is counted.
 	Cluster []int `json:"cluster,omitempty"`
 }

@@ -2,11 +2,14 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/raftlock/raftlock/trust"
 )
 
 // applicationsVariable is an environment variable. If it is set, the program is the driver for agents.
@@ -20,22 +23,15 @@ type agentOptions struct {
 	encrypt bool // the agents share a key
 	// prefix is the beginning of the agents' names. It differs from cluster to cluster.
 	prefix string
-	// host returns where the agent with this number runs.
-	host func(i int) agentHost
+	// host returns the address of the agent with this number.
+	host func(i int) string
 	// flags and env are given to every agent.
 	flags, env []string
 }
 
-// agentHost has what differs between the agents of a cluster.
-type agentHost struct {
-	address   string
-	namespace *os.File // see startOptions
-	flags     []string
-}
-
 // hostsFrom puts agents on consecutive addresses. first is the last byte of the first one.
-func (l loopback) hostsFrom(first int) func(int) agentHost {
-	return func(i int) agentHost { return agentHost{address: l.host(first + i)} }
+func (l loopback) hostsFrom(first int) func(int) string {
+	return func(i int) string { return l.host(first + i) }
 }
 
 // startAgents starts the voters, and a forwarder, which is the last in the list.
@@ -69,14 +65,14 @@ func startAgent(c *children, o agentOptions, i int) (*server, error) {
 	if i == o.voters {
 		name, role = o.prefix+"forwarder", "forwarder"
 	}
-	socket, host := filepath.Join(c.dir, name+".sock"), o.host(i)
-	p, err := c.start(name, startOptions{path: o.sidecar, namespace: host.namespace, env: o.env, args: slices.Concat([]string{
+	socket := filepath.Join(c.dir, name+".sock")
+	p, err := c.start(name, startOptions{path: o.sidecar, env: o.env, args: slices.Concat([]string{
 		"--name", name, "--role", role, "--expect", fmt.Sprint(o.voters), "--initial", initial(o.prefix, o.voters), "--join-only=false",
 		"--data-dir", filepath.Join(c.dir, name),
 		"--socket", socket, "--admin-socket", adminSocket(socket),
-		"--bind", host.address, "--join", o.host(0).address, "--join", o.host(1).address,
+		"--bind", o.host(i), "--join", o.host(0), "--join", o.host(1),
 		"--log-level", "warn",
-	}, o.flags, host.flags)})
+	}, o.flags)})
 	if err != nil {
 		return nil, err
 	}
@@ -93,4 +89,15 @@ func initial(prefix string, voters int) string {
 		names = append(names, fmt.Sprintf("%svoter%d", prefix, i))
 	}
 	return strings.Join(names, ",")
+}
+
+func writeKeyFile(path string) error {
+	line, err := trust.NewLine(rand.Reader)
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(path, []byte(line+"\n"), 0o600); err != nil {
+		return fmt.Errorf("write a key file: %w", err)
+	}
+	return nil
 }

@@ -11,8 +11,6 @@ import (
 	"sync"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // stopTimeout is how long a process may take to stop after SIGTERM, before SIGKILL.
@@ -44,8 +42,6 @@ type startOptions struct {
 	env  []string
 	// connected connects stdin and stdout to this program.
 	connected bool
-	// namespace is the process's network namespace, or nil for that of the main thread. The thread stays in it.
-	namespace *os.File
 }
 
 // start starts a process. It must be called on the main goroutine: when the thread that
@@ -66,11 +62,6 @@ func (p *child) begin() error {
 		return fmt.Errorf("start %s: %w", p.name, err)
 	}
 	defer log.Close()
-	if p.start.namespace != nil {
-		if err := unix.Setns(int(p.start.namespace.Fd()), unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("enter the network of %s: %w", p.name, err)
-		}
-	}
 	cmd := exec.Command(p.start.path, p.start.args...)
 	cmd.Env = append(os.Environ(), p.start.env...)
 	cmd.Stderr = log

@@ -25,7 +25,6 @@ const (
 	atLeader    place = "leader"
 	atForwarder place = "forwarder"
 	everywhere  place = "all"
-	notAtLeader place = "all but the leader"
 )
 
 // cluster is a group of servers that is measured.
@@ -104,7 +103,7 @@ func (c *cluster) addresses(p place, leader *server) (out []string) {
 			if p == everywhere || p == atLeader {
 				last = append(last, s.address)
 			}
-		case p == everywhere, p == notAtLeader, p == atForwarder && i >= c.voters, p == atVoter && len(out) == 0:
+		case p == everywhere, p == atForwarder && i >= c.voters, p == atVoter && len(out) == 0:
 			out = append(out, s.address)
 		}
 	}

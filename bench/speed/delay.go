@@ -41,43 +41,27 @@ const (
 // loopback addresses takes rtt. Processes and sockets that this thread creates later are in that
 // namespace. Unix sockets are not delayed. It needs no netem, which many kernels lack.
 func delayLoopback(rtt time.Duration) (stop func() error, err error) {
-	tun, err := newNamespace(routeThroughTUN)
-	if err != nil {
-		return nil, err
+	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		return nil, fmt.Errorf("-rtt needs a network namespace, so run this as root: %w", err)
 	}
-	stopRelay := startRelay(tun, tun, rtt/2)
+	tun, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, fmt.Errorf("-rtt needs /dev/net/tun: %w", err)
+	}
+	if err := setUpTUN(tun); err != nil {
+		return nil, errors.Join(err, unix.Close(tun))
+	}
+	var stopped atomic.Bool
+	var running sync.WaitGroup
+	running.Go(func() { relay(tun, rtt/2, &stopped) })
 	return func() error {
-		stopRelay()
+		stopped.Store(true)
+		running.Wait()
 		return unix.Close(tun)
 	}, nil
 }
 
-// newNamespace moves the calling thread into a new network namespace with the TUN device "slow", and runs a script there.
-func newNamespace(script string) (tun int, err error) {
-	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-		return 0, fmt.Errorf("-rtt needs a network namespace, so run this as root: %w", err)
-	}
-	tun, err = unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return 0, fmt.Errorf("-rtt needs /dev/net/tun: %w", err)
-	}
-	if err := setUpTUN(tun, script); err != nil {
-		return 0, errors.Join(err, unix.Close(tun))
-	}
-	return tun, nil
-}
-
-func startRelay(from, to int, delay time.Duration) (stop func()) {
-	var stopped atomic.Bool
-	var running sync.WaitGroup
-	running.Go(func() { relay(from, to, delay, &stopped) })
-	return func() {
-		stopped.Store(true)
-		running.Wait()
-	}
-}
-
-func setUpTUN(tun int, script string) error {
+func setUpTUN(tun int) error {
 	device, err := unix.NewIfreq("slow")
 	if err != nil {
 		return err
@@ -86,15 +70,15 @@ func setUpTUN(tun int, script string) error {
 	if err := unix.IoctlIfreq(tun, unix.TUNSETIFF, device); err != nil {
 		return fmt.Errorf("create a TUN device: %w", err)
 	}
-	if said, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
+	if said, err := exec.Command("sh", "-ec", routeThroughTUN).CombinedOutput(); err != nil {
 		return fmt.Errorf("set up routes with ip (iproute2): %w: %s", err, said)
 	}
 	return nil
 }
 
-// relay writes each packet of one TUN device to another, or to the same, after the delay. It waits in ppoll, because
+// relay writes each packet of a TUN device back to it after the delay. It waits in ppoll, because
 // Go's timers can be a millisecond late. A packet that cannot be written is lost, as on a network.
-func relay(from, to int, delay time.Duration, stopped *atomic.Bool) {
+func relay(tun int, delay time.Duration, stopped *atomic.Bool) {
 	runtime.LockOSThread() // the thread ends with this goroutine, and its timer slack with it
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0)
 	type packet struct {
@@ -103,9 +87,9 @@ func relay(from, to int, delay time.Duration, stopped *atomic.Bool) {
 	}
 	var held []packet
 	buffer := make([]byte, 1<<16)
-	device := []unix.PollFd{{Fd: int32(from), Events: unix.POLLIN}}
+	device := []unix.PollFd{{Fd: int32(tun), Events: unix.POLLIN}}
 	for !stopped.Load() {
-		if n, err := unix.Read(from, buffer); err == nil {
+		if n, err := unix.Read(tun, buffer); err == nil {
 			if len(held) < packetsMax {
 				held = append(held, packet{slices.Clone(buffer[:n]), time.Now().Add(delay)})
 			}
@@ -116,7 +100,7 @@ func relay(from, to int, delay time.Duration, stopped *atomic.Bool) {
 			sleep = time.Until(held[0].due)
 		}
 		if sleep <= 0 {
-			_, _ = unix.Write(to, held[0].data)
+			_, _ = unix.Write(tun, held[0].data)
 			held = held[1:]
 			continue
 		}

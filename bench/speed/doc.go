@@ -17,9 +17,6 @@
 //   - hand-offs: contenders share one lock. The latency is from the holder's release until the next one has the lock.
 //   - reads, stale-reads: each client reads who holds a lock, linearizably or from any server.
 //   - run: "raftlock run x -- true" and "etcdctl lock x true", from start to exit, at a server that does not lead.
-//   - leader: the leader is killed, or stopped by SIGTERM and started again, while five clients at the other servers
-//     acquire and release locks. The failover time of a client is its longest time without a lock. The time from
-//     a kill until the first client has a lock again is measured too.
 //   - outage: the leader is killed, or frozen by SIGSTOP. Five clients at the other servers each ask for a new lock
 //     every 50 ms, so no client's timeout counts. The figures are the time from the signal until the first client has
 //     a lock, and the longest time between two grants to one client.
@@ -31,15 +28,8 @@
 // With -rtt, every packet between two servers, or between a client and a server of etcd or Redis, is delayed. The limit
 // that is printed is two round trips and one sync: to the leader and back, and from the leader to a majority and back.
 //
-// With -main-region, a last table shows --prefer-leader. Three voters and the client's forwarder are in one network
-// namespace, and two voters in another; only packets between the two are delayed. The leadership is moved to the far
-// region by command. When it is back, each voter is restarted in turn. This is done once, whatever -rounds says.
-//
 // With -overload, the leader gets 5% of a core, and 256 clients at the forwarder find its capacity. Then callers arrive
 // at fixed multiples of that rate, and give up after a second. The goodput is the rate of the locks that were granted in time.
-//
-// With -keys, agents with a key file are compared with agents in plaintext. All clients use the forwarder, so that every
-// request crosses the network.
 //
 // With -features, each size of each feature in features.go gets a new cluster of one voter, or one server of etcd. The
 // figures are CPU time, and resident memory that is not from a file. A measurement begins and ends with the processes at

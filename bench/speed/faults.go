@@ -16,37 +16,6 @@ import (
 // failoverClients is how many applications work while the leader stops.
 const failoverClients = 5
 
-// stopLeader sends a signal to the process that leads, and starts it again: at once if the signal lets it
-// stop by itself, as an upgrade does, and after the measurement if it is killed. Meanwhile, an application at each
-// other server takes and releases a lock again and again. If one is still waiting when the time is up, it goes on until
-// it succeeds. Elapsed is the time from the signal until the first application has a lock again.
-func (c *cluster) stopLeader(ctx context.Context, signal syscall.Signal, duration time.Duration) (load.Sample, error) {
-	leader, err := c.leader(ctx)
-	if err != nil {
-		return load.Sample{}, err
-	}
-	measured := c.askLater(ctx, load.Request{
-		Run: load.Acquires, Servers: c.addresses(notAtLeader, leader.server),
-		Workers: failoverClients, Share: 1, Persistent: true, Duration: 2 * duration,
-	})
-	sleep.For(ctx, duration)
-	signalled := time.Now()
-	if err := leader.stop(signal); err != nil {
-		return load.Sample{}, err
-	}
-	if signal != syscall.SIGKILL {
-		err = leader.begin()
-	}
-	m := <-measured
-	if signal == syscall.SIGKILL {
-		err = leader.begin()
-	}
-	if err = errors.Join(err, m.err, c.waitReady(ctx)); err != nil {
-		return load.Sample{}, err
-	}
-	return withFailoverTime(m.Sample, signalled)
-}
-
 // loseLeader kills or freezes the process that leads, while applications probe the other servers. It is
 // started again afterwards. Elapsed is the time from the signal until the first application has a lock again.
 func (c *cluster) loseLeader(ctx context.Context, signal syscall.Signal, duration time.Duration) (load.Sample, error) {
@@ -65,17 +34,12 @@ func (c *cluster) loseLeader(ctx context.Context, signal syscall.Signal, duratio
 	if err = errors.Join(err, m.err, leader.begin(), c.waitReady(ctx)); err != nil {
 		return load.Sample{}, err
 	}
-	return withFailoverTime(m.Sample, signalled)
-}
-
-// withFailoverTime sets Elapsed to the time from the signal until the first application had a lock again.
-func withFailoverTime(s load.Sample, signalled time.Time) (load.Sample, error) {
-	resumed := s.ResumedAfter(signalled)
+	resumed := m.Sample.ResumedAfter(signalled)
 	if resumed.IsZero() {
 		return load.Sample{}, fmt.Errorf("%w only after the clients had finished", errLeaderChanged)
 	}
-	s.Elapsed = resumed.Sub(signalled)
-	return s, nil
+	m.Sample.Elapsed = resumed.Sub(signalled)
+	return m.Sample, nil
 }
 
 // killHolder kills a process that holds a lock. The sample's pause is the time until a process on another host,

@@ -36,8 +36,6 @@ type options struct {
 	beside     []string
 	voters     int
 	encrypt    bool
-	keys       bool
-	mainRegion bool
 	overload   string
 	sidecar    string
 	cli        string
@@ -107,8 +105,6 @@ func parse(args []string, complaints io.Writer) (options, error) {
 	beside := f.String("beside", besideEtcd, "what to compare with: "+join(besides)+"; or none (redlock needs the program "+redisServer+")")
 	f.IntVar(&opt.voters, "voters", votersDefault, "how many servers each system has: 3 or 5")
 	f.BoolVar(&opt.encrypt, "encrypt", false, "give the agents a key file, so that each connection needs a TLS handshake")
-	f.BoolVar(&opt.keys, "keys", false, "compare agents that have a key file with agents in plaintext, at forwarders, and with nothing else")
-	f.BoolVar(&opt.mainRegion, "main-region", false, "then measure 3 + 2 voters in two regions that are -rtt apart, with --prefer-leader (over a minute)")
 	f.StringVar(&opt.overload, "overload", "", "measure only goodput against offered load, and plot it in this SVG file")
 	f.StringVar(&opt.cli, "cli", "", "raftlock executable (default: built from this tree)")
 	f.StringVar(&opt.sidecar, "sidecar", "", "agent executable (default: built from this tree)")
@@ -180,12 +176,10 @@ func (o *options) validate(rest []string) error {
 		return fmt.Errorf("-duration must be positive, got %v", o.duration)
 	case o.rtt < 0 || o.rtt > rttMax:
 		return fmt.Errorf("-rtt must be between 0 and %v, got %v", rttMax, o.rtt)
-	case o.mainRegion && o.rtt == 0:
-		return errors.New("-main-region needs -rtt, the round-trip time between the regions, like 30ms")
 	case o.overload != "" && o.compares(besideRedlock):
 		return errors.New("-overload limits the leader's CPU time, and Redlock has no leader: leave it out of -beside")
-	case o.features != nil && (o.rtt > 0 || o.overload != "" || o.keys || o.before != "" || o.compares(besideRedlock)):
-		return errors.New("-features measures one server: leave out -rtt, -overload, -keys, -before and redlock")
+	case o.features != nil && (o.rtt > 0 || o.overload != "" || o.before != "" || o.compares(besideRedlock)):
+		return errors.New("-features measures one server: leave out -rtt, -overload, -before and redlock")
 	case o.voters != 3 && o.voters != 5:
 		return fmt.Errorf("-voters must be 3 or 5, got %d", o.voters)
 	case o.share < 1:
@@ -231,12 +225,7 @@ func run(ctx context.Context, opt options, out io.Writer) (err error) {
 	}
 	children := &children{dir: dir}
 	defer children.stop()
-	var clusters []*cluster
-	if opt.keys {
-		clusters, err = startWithKeys(ctx, children, newLoopback(), programs.sidecar, opt.voters)
-	} else {
-		clusters, err = startBeside(ctx, children, newLoopback(), programs, opt)
-	}
+	clusters, err := startBeside(ctx, children, newLoopback(), programs, opt)
 	if err != nil {
 		return err
 	}
@@ -248,11 +237,7 @@ func run(ctx context.Context, opt options, out io.Writer) (err error) {
 	results, err := measureAll(ctx, plan(opt, programs.cli), opt.rounds, clusters, out)
 	_, _ = fmt.Fprintln(out)
 	results.print(out, clusters) // what there is, if a measurement failed
-	if err != nil || !opt.mainRegion {
-		return err
-	}
-	children.stop() // they would compete for the CPUs
-	return measureMainRegion(ctx, dir, programs, opt, out)
+	return err
 }
 
 // These are the names of what RaftLock can be compared with.
@@ -268,7 +253,7 @@ var (
 
 // compares reports whether the run compares RaftLock with one of these.
 func (o *options) compares(names ...string) bool {
-	return !o.keys && slices.ContainsFunc(o.beside, func(name string) bool { return slices.Contains(names, name) })
+	return slices.ContainsFunc(o.beside, func(name string) bool { return slices.Contains(names, name) })
 }
 
 // startBeside starts the agents, and what they are compared with.

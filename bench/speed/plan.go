@@ -30,12 +30,11 @@ const (
 	partReads       part = "reads"
 	partStaleReads  part = "stale-reads"
 	partRun         part = "run"
-	partLeader      part = "leader"
 	partOutage      part = "outage"
 	partHolder      part = "holder"
 )
 
-var parts = []part{partAcquire, partStartUnlock, partHandOffs, partReads, partStaleReads, partRun, partLeader, partOutage, partHolder}
+var parts = []part{partAcquire, partStartUnlock, partHandOffs, partReads, partStaleReads, partRun, partOutage, partHolder}
 
 // measurement is made once in each round, with every cluster.
 type measurement struct {
@@ -63,12 +62,6 @@ func plan(opt options, cli string) (out []measurement) {
 	out = append(out,
 		measurement{part: partRun, title: "one at a time", figures: runFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
 			return c.runCommands(ctx, cli, opt.duration)
-		}},
-		measurement{part: partLeader, title: "leader killed", figures: killFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
-			return c.stopLeader(ctx, syscall.SIGKILL, opt.duration)
-		}},
-		measurement{part: partLeader, title: "leader restarted", figures: failoverFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
-			return c.stopLeader(ctx, syscall.SIGTERM, opt.duration)
 		}},
 		measurement{part: partOutage, title: "leader killed", figures: outageFigures, measure: func(ctx context.Context, c *cluster) (load.Sample, error) {
 			return c.loseLeader(ctx, syscall.SIGKILL, opt.duration)

@@ -14,7 +14,7 @@ const (
 
 // redlockLeavesOut has what cannot be measured. Redlock has no leader, and no call that reads a lock. It has no queue
 // either: a contender that releases the lock mostly takes it again itself, which is no hand-off.
-var redlockLeavesOut = []part{partRun, partLeader, partOutage, partReads, partStaleReads, partHandOffs}
+var redlockLeavesOut = []part{partRun, partOutage, partReads, partStaleReads, partHandOffs}
 
 // startRedlock starts independent Redis servers. They sync each change before they answer, as agents do.
 func startRedlock(ctx context.Context, c *children, net loopback, p programs, firstHost, servers int) (*cluster, error) {

@@ -93,16 +93,10 @@ var (
 		{name: "ms until the next one has the lock", digits: 1, of: func(s load.Sample) float64 { return milliseconds(s.Pause) }},
 		{name: "ms until the process is gone", digits: 1, isDetail: true, of: func(s load.Sample) float64 { return milliseconds(s.Elapsed) }},
 	}
-	failoverFigures = []figure{
-		{name: "failover ms, median client", of: func(s load.Sample) float64 { return milliseconds(s.Pause) }},
-		{name: "failover ms, slowest client", of: func(s load.Sample) float64 { return milliseconds(s.LongestPause) }},
-	}
 	outageFigures = []figure{
 		{name: "outage ms, first client", of: func(s load.Sample) float64 { return milliseconds(s.Elapsed) }},
-		{name: "outage ms, slowest client", of: func(s load.Sample) float64 { return milliseconds(s.LongestPause) }},
+		{name: "outage ms, slowest client", of: func(s load.Sample) float64 { return milliseconds(s.Pause) }},
 	}
-	killFigures = append(slices.Clone(failoverFigures),
-		figure{name: "ms until the first client has a lock", of: func(s load.Sample) float64 { return milliseconds(s.Elapsed) }})
 )
 
 func steadyFigures(w load.Workload) []figure {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -58,7 +57,7 @@ func TestEveryLineIsPrinted(t *testing.T) {
 	}
 	for name, args := range map[string]string{ // short names, because they are part of the sockets' paths
 		"builds": "-clients 1,17 -share 16 -contenders 2 -beside none -before " + sidecar,
-		"keys":   "-clients 1 -contenders 2 -measure acquire,hand-offs -keys -voters 3",
+		"keys":   "-clients 1 -contenders 2 -measure acquire,hand-offs -encrypt -voters 3 -beside none -before " + sidecar,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -206,7 +205,6 @@ func TestFlagsAreRefused(t *testing.T) {
 		"negative rtt":   "-rtt -1ms",
 		"even voters":    "-voters 4",
 		"huge rtt":       "-rtt 2s",
-		"one region":     "-main-region",
 		"nobody shares":  "-share 0",
 		"no round":       "-rounds 0",
 		"something else": "more",
@@ -270,49 +268,13 @@ func TestPacketsAreDelayed(t *testing.T) {
 	}
 }
 
-func TestPacketsBetweenRegionsAreDelayed(t *testing.T) {
-	needs.Programs(t, "ip")
-	if !needs.Root(t, "the benchmark's regions are not set up") {
-		return
-	}
-	if _, err := os.Stat("/dev/net/tun"); err != nil {
-		needs.LeaveOut(t, "/dev/net/tun")
-	}
-	runtime.LockOSThread() // never unlocked, so that nothing else runs in the namespaces
-	var regions []region
-	var sockets []net.PacketConn
-	for number := range 2 {
-		r, err := newRegion(number)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer r.close()
-		c, err := net.ListenPacket("udp4", r.host(1)+":0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
-		regions, sockets = append(regions, r), append(sockets, c)
-	}
-	const want = 10 * time.Millisecond
-	defer startRelay(regions[0].tun, regions[1].tun, want)()
-	begin := time.Now()
-	_, err := sockets[0].WriteTo([]byte{1}, sockets[1].LocalAddr())
-	if err = errors.Join(err, sockets[1].SetDeadline(begin.Add(startTimeout))); err == nil {
-		_, _, err = sockets[1].ReadFrom(make([]byte, 1))
-	}
-	if took := time.Since(begin); err != nil || took < want {
-		t.Errorf("a packet takes %v, want at least %v; %v", took, want, err)
-	}
-}
-
 func TestASingleClientIsNotAtTheLeader(t *testing.T) {
 	c := &cluster{voters: votersDefault}
 	for _, address := range strings.Fields("a b c d e forwarder") {
 		c.servers = append(c.servers, &server{address: address})
 	}
 	for p, want := range map[place]string{
-		everywhere: "b c d e forwarder a", notAtLeader: "b c d e forwarder", atVoter: "b", atLeader: "a", atForwarder: "forwarder",
+		everywhere: "b c d e forwarder a", atVoter: "b", atLeader: "a", atForwarder: "forwarder",
 	} {
 		if got := strings.Join(c.addresses(p, c.servers[0]), " "); got != want {
 			t.Errorf("at %s: got %s, want %s", p, got, want)
