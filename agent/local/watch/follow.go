@@ -29,6 +29,7 @@ func (r *Replica) Only(has func(lock string) bool) (part *Replica, stop func()) 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	part = NewReplica()
+	part.isPart = true
 	add := func(index uint64, unixNanos int64, changes []fsm.Change) {
 		var own []fsm.Change
 		for _, c := range changes {

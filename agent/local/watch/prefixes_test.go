@@ -448,17 +448,21 @@ func TestRepeatedPrefixKeepsNoOtherPollAsleep(t *testing.T) {
 	}
 }
 
-func TestOtherLocksFillNoPageOfTheHistory(t *testing.T) {
+func TestHistorySkipsPagesOfOtherLocksExceptForATenant(t *testing.T) {
 	r := NewReplica()
 	r.Applied(1, time.Now(), taken("quiet"))
-	r.Applied(2, time.Now(), taken(slices.Repeat([]string{"busy"}, PageMax)...))
-	var pages []string
-	for upTo := r.log.Last().frame(); upTo != nil; {
-		page := r.Answer(t.Context(), &linkpb.WatchLocks{UpTo: upTo, Prefixes: [][]byte{[]byte("quiet")}})
-		pages, upTo = append(pages, names(page.Changes)), page.Position
-	}
-	if !slices.Equal(pages, []string{"quiet"}) {
-		t.Errorf("got the pages %.20q", pages)
+	r.Applied(2, time.Now(), taken(slices.Repeat([]string{"busy"}, 2*PageMax)...))
+	part, stop := r.Only(func(string) bool { return true })
+	defer stop()
+	for r, want := range map[*Replica][]string{r: {"quiet"}, part: {"", "", "quiet"}} {
+		var pages []string
+		for upTo := r.log.Last().frame(); upTo != nil; {
+			page := r.Answer(t.Context(), &linkpb.WatchLocks{UpTo: upTo, Prefixes: [][]byte{[]byte("quiet")}})
+			pages, upTo = append(pages, names(page.Changes)), page.Position
+		}
+		if !slices.Equal(pages, want) {
+			t.Errorf("got the pages %.20q, want %q", pages, want)
+		}
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 // A long poll that names prefixes is also answered lagMax after it began, and after every lagChangesMax
 // changes. So a hub whose locks are quiet keeps a recent position, from which the next leader can go
 // on, even if that has restarted or has discarded many changes. A new watcher makes the hub fetch all
-// changes since that position. They fit into one page, or the host's other watchers would wait for several.
+// changes since that position. The host's other watchers wait for each page of them, so the limit is one page.
 const (
 	lagMax        = time.Second
 	lagChangesMax = PageMax
@@ -25,6 +25,7 @@ type Replica struct {
 	log *changeLog[fsm.Change]
 	// applied is the index of the last entry that was applied.
 	applied atomic.Uint64
+	isPart  bool // made by Only
 
 	mu        sync.Mutex // held while an entry is added, so that a new follower misses none
 	followers map[*follower]struct{}
