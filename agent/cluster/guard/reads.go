@@ -24,6 +24,10 @@ const (
 	peeksMax   = 256
 )
 
+// prefixesPerUnit is how many prefixes of a watch cost a unit of its pace. Each is compared with a page of changes,
+// while no entry can be applied, and the answer may be too small to pay for that.
+const prefixesPerUnit = 4
+
 // read starts to answer a read. It returns false if the link has ended.
 func (s *Sidecar) read(q *linkpb.Query) bool {
 	refusal := s.checkQuery(q)
@@ -46,7 +50,7 @@ func (s *Sidecar) read(q *linkpb.Query) bool {
 			slots = s.peeks
 		}
 		s.startRead(q, slots, func() {
-			if s.watchPace.await(s.ctx, 1) {
+			if s.watchPace.await(s.ctx, 1+len(q.GetWatch().Prefixes)/prefixesPerUnit) {
 				s.answer(&linkpb.QueryAnswer{Id: q.Id, Ok: true, Changes: s.changes().Answer(s.ctx, q.GetWatch())})
 			}
 		})

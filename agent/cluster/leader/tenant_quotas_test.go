@@ -308,6 +308,27 @@ func TestWatchesHaveTheirOwnPace(t *testing.T) {
 	})
 }
 
+func TestPrefixesOfAWatchCostItsPace(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		slow := tenant("shop")
+		slow.Quotas.RequestsPerSecond = 100
+		shop := v.connect(slow, "a")
+		upTo := shop.ask(watchAfter(nil)).Changes.Position
+		took := func(prefixes int) time.Duration {
+			q, start := &linkpb.WatchLocks{UpTo: upTo, Prefixes: slices.Repeat([][]byte{[]byte("shop/none")}, prefixes)}, time.Now()
+			for range 200 {
+				if !shop.ask(&linkpb.Query{Query: &linkpb.Query_Watch{Watch: q}}).GetOk() {
+					t.Fatal("a read of the history has failed")
+				}
+			}
+			return time.Since(start)
+		}
+		if few, many := took(1), took(32); few > 10*time.Millisecond || many < time.Second {
+			t.Errorf("200 reads took %v with one prefix, and %v with 32", few, many)
+		}
+	})
+}
+
 // takeLargeLocks makes the answer to a list or a watch about 64 KB long.
 func (s *sidecar) takeLargeLocks() {
 	for i := range 64 {
