@@ -39,7 +39,8 @@
 // connect can make an agent use much memory: 4 MiB for each call, 1024 calls on each connection,
 // and any number of connections.
 //
-// Text in a frame that is not UTF-8 closes the link, so check text where it enters the agent.
+// Text in a frame that is not UTF-8 closes the link, so check text where it enters the agent. Self encodes
+// nothing, so it checks neither that nor the size of a message.
 //
 // The package does not interpret frames.
 //

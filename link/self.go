@@ -75,6 +75,8 @@ func (s *Self) Ask(ctx context.Context, _ string, q *linkpb.Question) (*linkpb.A
 		case err = <-done:
 		case <-ctx.Done():
 			err = ctx.Err()
+		case <-s.life.Done():
+			err = ErrClosed
 		}
 	}
 	if err != nil {
@@ -83,7 +85,7 @@ func (s *Self) Ask(ctx context.Context, _ string, q *linkpb.Question) (*linkpb.A
 	return a, nil
 }
 
-// Snapshot implements Network.
+// Snapshot implements Network. The Handler calls onPart itself, so Snapshot returns only when the Handler has.
 func (s *Self) Snapshot(ctx context.Context, _ string, q *linkpb.SnapshotRequest, onPart func(*linkpb.SnapshotPart) error) error {
 	done := make(chan error, 1)
 	if err := s.start(ctx, func(ctx context.Context) { done <- s.handler().Snapshot(ctx, q, onPart) }); err != nil {
@@ -113,8 +115,8 @@ func (s *Self) Dial(_ context.Context, _ string, hello *linkpb.Hello) (UpConn, *
 	return &pipe[*Up, *Down]{open, end, ups, downs, proto.CloneOf[*Up], CheckDown}, welcome, nil
 }
 
-// copyDown copies a frame, because it may share parts with the state machine. The answer to a read is made for
-// its reader alone, and can be large.
+// copyDown copies a frame, because it may share parts with the state machine. It does not copy the answer to
+// a read, which shares nothing and can be large.
 func copyDown(f *Down) *Down {
 	if f.GetQuery() != nil {
 		return f
