@@ -13,8 +13,8 @@ type Census struct {
 	Sessions, Waits, Holds int
 }
 
-// Census counts what the applications have. Its cost depends on the number of sessions, and not on their locks,
-// because probes and scrapes call it, and heartbeats wait meanwhile.
+// Census counts what the applications have. Probes and scrapes call it, and heartbeats wait
+// meanwhile. So it looks at a session's locks only if one may have expired since the last tick.
 func (h *Host) Census() Census {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -37,7 +37,7 @@ func (h *Host) census() (c Census) {
 		}
 		c.Waits += s.counts[countedAsWait]
 		c.Holds += s.counts[countedAsHold]
-		if s.lease.noneExpired(now) {
+		if !s.lease.mayHaveExpired(now) {
 			continue
 		}
 		for _, e := range s.entries { // the next tick will mark these as lost

@@ -110,9 +110,9 @@ func (l *holderLease) deadlineToReport(e *entry) time.Duration {
 // latest returns an upper bound on the deadlines of all holds.
 func (l *holderLease) latest() time.Duration { return max(l.deadline, l.earlierDeadline) }
 
-// noneExpired returns true only if no hold's deadline has passed. It does not look at the holds, so false proves nothing.
-func (l *holderLease) noneExpired(now time.Duration) bool {
-	return now < l.soonest || now < l.deadline && len(l.revoked) == 0
+// mayHaveExpired reports whether the deadline of a hold may have passed, without looking at the holds.
+func (l *holderLease) mayHaveExpired(now time.Duration) bool {
+	return now >= l.soonest && (now >= l.deadline || len(l.revoked) > 0)
 }
 
 // expire marks every reported hold whose deadline has passed as lost. It also runs on every Tick
