@@ -23,15 +23,37 @@ func (d journalDir) Create(content []byte) (JournalFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, err = f.Write(content)
+	created, err := f.Stat()
+	if err == nil {
+		_, err = f.Write(content)
+	}
 	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
 		err = synced(string(d))
 	}
 	if err != nil {
-		_ = os.Remove(d.path()) // an incomplete file only wastes space
+		if d.stillHas(created) == nil {
+			_ = os.Remove(d.path()) // an incomplete file only wastes space
+		}
 		return nil, err
 	}
-	return d.Open(content)
+	file, err := d.Open(content)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.stillHas(created); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return file, nil
+}
+
+// stillHas returns an error unless the path leads to this file. A disk that was mounted there meanwhile
+// has a journal of its own, which must stay as it is.
+func (d journalDir) stillHas(journal fs.FileInfo) error {
+	now, err := os.Stat(d.path())
+	if err == nil && !os.SameFile(now, journal) {
+		return fmt.Errorf("%s was replaced while the agent ran", d.path())
+	}
+	return err
 }
 
 // Open opens the file with O_DSYNC, so that each write is durable on return. Where the file system
