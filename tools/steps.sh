@@ -47,7 +47,7 @@ minutes() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
 # One package's tests get half of that limit. A limit is about three times the step's usual time, so Go names a
 # test that hangs, and prints its stacks, before the step is killed.
 run() {
-	local why status left_out=$logs/$1.left-out
+	local why status log tee left_out=$logs/$1.left-out
 	# shellcheck disable=SC2086 # a list of checks
 	why=$(tools/host.sh ${needs[$1]} 2>&1)
 	case $? in
@@ -56,13 +56,21 @@ run() {
 	*) result="NOT RUN: ${why%%$'\n'*}" && return ;;
 	esac
 	rm -f "$left_out"
+	exec {log}> >(tee -i "$logs/$1.log")
+	tee=$!
 	set -m
-	TEST_TIMEOUT=$((limits[$1] * 30))s RAFTLOCK_LEFT_OUT=$left_out timeout --kill-after=30s "${limits[$1]}m" bash -c "${commands[$1]}" </dev/null > >(tee "$logs/$1.log") 2>&1 &
+	TEST_TIMEOUT=$((limits[$1] * 30))s RAFTLOCK_LEFT_OUT=$left_out timeout --kill-after=30s "${limits[$1]}m" bash -c "${commands[$1]}" </dev/null >&"$log" 2>&1 {log}>&- &
 	job=$!
 	set +m
+	exec {log}>&-
 	wait "$job"
 	status=$?
 	job=''
+	# The report needs the whole log. The wait has a limit, because a daemon that the step started may keep the pipe open.
+	for _ in {1..100}; do
+		kill -0 "$tee" 2>/dev/null || break
+		sleep 0.1
+	done
 	case $status in
 	0) result=ok ;;
 	124) result="FAILED: out of time, see ${logs#"$PWD"/}/$1.log" ;;

@@ -34,7 +34,7 @@ func newClone(t *testing.T) *clone {
 	if err := os.MkdirAll(filepath.Join(dir, "sdk/python/src"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"bash", "sh", "make", "awk", "cat", "dirname", "env", "find", "grep", "mkdir", "nice", "nproc", "rm", "sed", "sort", "tee", "timeout", "touch", "true", "wc"} {
+	for _, name := range []string{"bash", "sh", "make", "awk", "cat", "dirname", "env", "find", "grep", "mkdir", "nice", "nproc", "rm", "sed", "sleep", "sort", "tee", "timeout", "touch", "true", "wc"} {
 		real, err := exec.LookPath(name)
 		if err != nil {
 			t.Fatal(err)
