@@ -35,7 +35,7 @@
 // figures are CPU time, and resident memory that is not from a file. A measurement begins and ends with the processes at
 // rest, and repeats its work for a thirtieth of -duration in CPU time. So it mostly misses rare costs, such as Raft's
 // snapshots. The agents have no limits on requests, and sessions in Go have a TTL of an hour. A command's figures include
-// its start, and those of Node.js and Java some of their compilers' work.
+// its start, and those of Node.js and Java some of their compilers' work. Traces are exported every 100 ms.
 //
 // All processes share this machine's CPUs and its disk. If the leader changes during a measurement that is not about
 // this, the program prints a note and measures again.

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -48,6 +49,21 @@ var features = []feature{
 	{"asyncio", []int{10, 1000}, "held locks", script(1, ".bin/python/bin/python", "-B", "bench/speed/clients/bench.py", "asyncio")},
 	{"node", []int{10, 1000}, "held locks", script(compilerWarmUp, "node", "bench/speed/clients/bench.mjs")},
 	{"java", []int{10, 1000}, "held locks", script(compilerWarmUp, "java", "-XX:-UsePerfData", "-cp", "sdk/java/target/classes:sdk/java/target/test-classes", "com.github.raftlock.Bench")},
+}
+
+// checkClientsAreBuilt fails if one of these features needs a client that make has not built.
+func checkClientsAreBuilt(chosen []string) error {
+	for _, c := range []struct{ feature, file, target string }{
+		{"python", ".bin/python/bin/python", "python-venv"},
+		{"asyncio", ".bin/python/bin/python", "python-venv"},
+		{"node", ".bin/drivers/node", "node-driver"},
+		{"java", ".bin/drivers/java", "java-driver"},
+	} {
+		if _, err := os.Stat(c.file); err != nil && slices.Contains(chosen, c.feature) {
+			return fmt.Errorf("the feature %s needs %s: go to the root of the clone, and run \"make %s\"", c.feature, c.file, c.target)
+		}
+	}
+	return nil
 }
 
 // byDefault starts a voter with the default settings, takes the steps, and measures an unrelated lock beside what they leave.

@@ -13,6 +13,9 @@ import (
 	"github.com/raftlock/raftlock/bench/load"
 )
 
+// featureFlags are the flags that apply to -features.
+var featureFlags = []string{"features", "seed", "rounds", "duration", "beside", "sidecar", "cli", "programs", "dir"}
+
 // costKey says what a cost belongs to.
 type costKey struct {
 	what string
@@ -52,9 +55,10 @@ func measureFeatures(ctx context.Context, opt options, p programs, dir string, o
 			tables.add(f, c)
 		}
 	}
-	printRanked(out, "\n\nCPU time for an unrelated lock and its release in us, and memory, as servers + client. The ratio is the servers' time beside the feature, divided by alone.", tables.beside,
+	_, _ = fmt.Fprint(out, "\n\nEach ratio is the median over pairs of measurements, so it may differ from the ratio of the medians beside it.\n\n")
+	printRanked(out, "CPU time for an unrelated lock and its release in us, and memory, as servers + client. The ratio is the servers' time beside the feature, divided by alone.", tables.beside,
 		"feature", "alone", "beside", "MB")
-	printRanked(out, "CPU time for one item in us, and memory, as servers + client. The ratio is the worse of the two: the large size, divided by the smaller.", tables.growth,
+	printRanked(out, "CPU time for one item in us, and memory, as servers + client. The ratio is the time at the large size, divided by that at the smaller, for the servers or the client, whichever is higher.", tables.growth,
 		"item", "large size", "smaller", "at smaller", "at large", "MB at smaller", "MB at large")
 	printRanked(out, "CPU time for one item in us, and memory, as server + client. The ratio is the agent's time, divided by that of etcd's server.", tables.etcd,
 		"item", "size", "RaftLock", "etcd", "MB", "etcd's MB")
@@ -84,7 +88,7 @@ func (f feature) measureRounds(ctx context.Context, opt options, p programs, dir
 				f.measure(t)
 			}
 			if t.close(); t.Err != nil {
-				return nil, fmt.Errorf("%s with %d %s: %w (the logs are in %s)", f.name, k.size, f.unit, t.Err, t.all.dir)
+				return nil, fmt.Errorf("%s with %d %s: %w", f.name, k.size, f.unit, t.Err)
 			}
 			for _, cost := range t.Costs {
 				k.what = cost.What
@@ -156,8 +160,11 @@ func number(x float64) string {
 	return strconv.FormatFloat(x, 'g', 3, 64)
 }
 
-// printRanked prints a table, the worst ratio first.
+// printRanked prints a table, the worst ratio first. It leaves out an empty one.
 func printRanked(out io.Writer, title string, table []rankedRow, head ...string) {
+	if len(table) == 0 {
+		return
+	}
 	slices.SortFunc(table, func(a, b rankedRow) int { return cmp.Compare(b.ratio, a.ratio) })
 	rows := [][]string{append([]string{"ratio"}, head...)}
 	for _, row := range table {

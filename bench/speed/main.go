@@ -79,7 +79,10 @@ func program(args []string, out, complaints io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal kills this process
-	return exitCode(run(ctx, opt, out), complaints)
+	if err = run(ctx, opt, out); ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return exitCode(err, complaints)
 }
 
 func exitCode(err error, complaints io.Writer) int {
@@ -116,7 +119,7 @@ func parse(args []string, complaints io.Writer) (options, error) {
 	if err := f.Parse(args); err != nil {
 		return opt, err
 	}
-	var errs [6]error
+	var errs [7]error
 	opt.clients, errs[0] = numbers("clients", *clients)
 	opt.contenders, errs[1] = numbers("contenders", *contenders)
 	opt.parts, errs[2] = choose("measure", *chosen, parts)
@@ -129,6 +132,11 @@ func parse(args []string, complaints io.Writer) (options, error) {
 	} else if *chosenFeatures != "" {
 		opt.features, errs[5] = choose("features", *chosenFeatures, featureNames())
 	}
+	f.Visit(func(given *flag.Flag) {
+		if opt.features != nil && !slices.Contains(featureFlags, given.Name) {
+			errs[6] = fmt.Errorf("-%s does not apply to -features, which takes only these flags: %s", given.Name, join(featureFlags))
+		}
+	})
 	err := errors.Join(append(errs[:], opt.validate(f.Args()))...)
 	if err != nil {
 		_, _ = fmt.Fprintf(complaints, "speed: %v\n", err)
@@ -178,8 +186,8 @@ func (o *options) validate(rest []string) error {
 		return fmt.Errorf("-rtt must be between 0 and %v, got %v", rttMax, o.rtt)
 	case o.overload != "" && o.compares(besideRedlock):
 		return errors.New("-overload limits the leader's CPU time, and Redlock has no leader: leave it out of -beside")
-	case o.features != nil && (o.rtt > 0 || o.overload != "" || o.before != "" || o.compares(besideRedlock)):
-		return errors.New("-features measures one server: leave out -rtt, -overload, -before and redlock")
+	case o.features != nil && o.compares(besideRedlock):
+		return errors.New("-features compares only with etcd: leave redlock out of -beside")
 	case o.voters != 3 && o.voters != 5:
 		return fmt.Errorf("-voters must be 3 or 5, got %d", o.voters)
 	case o.share < 1:
@@ -190,7 +198,7 @@ func (o *options) validate(rest []string) error {
 	if _, err := exec.LookPath(redisServer); err != nil && o.compares(besideRedlock) {
 		return fmt.Errorf("-beside %s needs %s on your PATH: install Redis", besideRedlock, redisServer)
 	}
-	return nil
+	return checkClientsAreBuilt(o.features)
 }
 
 // run measures everything and prints it.

@@ -213,6 +213,8 @@ func TestFlagsAreRefused(t *testing.T) {
 		"no such peer":   "-beside chubby",
 		"a peer twice":   "-beside etcd,etcd",
 		"no Redis":       "-beside redlock",
+		"no effect":      "-features audit -voters 3",
+		"not built":      "-features audit,python",
 	} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := parse(strings.Fields(args), io.Discard); err == nil {
