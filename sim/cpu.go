@@ -12,7 +12,7 @@ import (
 )
 
 // This file charges agents for CPU time, for ClusterConfig.Cores. Without that, a crowd costs nothing, and no
-// simulation would show a stampede. bench/README.md compares these costs with those of a real voter.
+// simulation would show a stampede. README.md compares these costs with those of a real voter.
 const (
 	// A new connection costs both: before the answer to the first flight of TLS, and after the second flight.
 	costOfHello, costOfFinish = 650 * time.Microsecond, 600 * time.Microsecond
