@@ -103,8 +103,8 @@ func (r *Registry) FirstPrefixesFor(digest string) []byte {
 
 // LearnFirstPrefixes adopts the result of the leader's FirstPrefixesFor, and compares the loaded file with it.
 func (r *Registry) LearnFirstPrefixes(data []byte) {
-	r.loading.Lock()
-	defer r.loading.Unlock()
+	r.loading <- struct{}{}
+	defer func() { <-r.loading }()
 	var leaders history
 	if json.Unmarshal(data, &leaders) != nil || r.loaded == nil {
 		return

@@ -41,7 +41,9 @@ type Config struct {
 type Registry struct {
 	cfg Config
 
-	loading sync.Mutex // guards loaded, and is held while the history changes; lock it before mu
+	// loading guards loaded, and is held while the history changes; take it before mu. It is a channel because
+	// it is held during a write to disk, and waiting for a mutex would stop virtual time.
+	loading chan struct{}
 	loaded  *file
 
 	mu                    sync.Mutex // guards the rest
@@ -66,7 +68,7 @@ type grant struct {
 }
 
 // NewRegistry makes a Registry without tenants.
-func NewRegistry(cfg Config) *Registry { return &Registry{cfg: cfg} }
+func NewRegistry(cfg Config) *Registry { return &Registry{cfg: cfg, loading: make(chan struct{}, 1)} }
 
 // Open makes a Registry, and loads the file.
 func Open(cfg Config) (*Registry, error) {
@@ -108,8 +110,8 @@ func (r *Registry) Load(text string) error {
 	if err != nil {
 		return err
 	}
-	r.loading.Lock()
-	defer r.loading.Unlock()
+	r.loading <- struct{}{}
+	defer func() { <-r.loading }()
 	if err := r.remember(f); err != nil {
 		return err
 	}
