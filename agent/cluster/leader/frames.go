@@ -211,7 +211,6 @@ func (d *downlink) answer(sent *linkpb.Propose, c *command.Command, r *command.R
 		return
 	}
 	f.Holds = uint64(resumed.Holds)
-	l.warnOfSecondAcquire(c, sent.AcquireId, r)
 	if command.AcquireOf(c) != nil || command.PlainAcquireOf(c) != nil {
 		replication := min(took, l.leadership.ReplicationTime())
 		f.ReplicationNanos, f.QueuedNanos = uint64(replication), uint64(took-replication)

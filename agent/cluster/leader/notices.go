@@ -49,7 +49,6 @@ func (l *Leader) Event(e fsm.Event) {
 	case fsm.EventEnded:
 		l.leases.Remove(e.Session)
 		delete(l.renewals, e.Session)
-		delete(l.acquires, e.Session)
 		l.notify(e.Incarnation, &linkpb.Notice{
 			Session: e.Session[:], Attachment: e.Attachment, Notice: &linkpb.Notice_Ended{Ended: e.Reason},
 		})

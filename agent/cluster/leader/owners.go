@@ -4,21 +4,14 @@ package leader
 // machine sees to that. This file gives it the acquire's id, and covers the time before that version.
 
 import (
-	"cmp"
-	"time"
-
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
-	"github.com/raftlock/raftlock/telemetry/key"
 )
 
-// ownerWarningEvery is the least time between two warnings of warnOfSecondAcquire about one lock.
-const ownerWarningEvery = time.Minute
-
 // identified returns the command of a proposal. A plain acquire gets its id, and so the kind of version 5.
-// So does a release whose process has exited. Agents send both beside the command, where an older leader ignores them.
+// So does a release whose process has exited. Agents send both beside the command, because they do not know the cluster version.
 func identified(p *linkpb.Propose) *command.Command {
 	c := p.Command
 	if release := c.GetPlainRelease(); release != nil && p.Exited && command.Valid(c) == "" {
@@ -53,23 +46,4 @@ func admitWait(c *command.Command, s *fsm.State, touched bool) *command.Result {
 		return nil
 	}
 	return s.RefuseSecondAcquire(c)
-}
-
-// warnOfSecondAcquire warns of an acquire that was applied, and that version 5 refuses. c is its command
-// in the log. The caller holds mu.
-func (l *Leader) warnOfSecondAcquire(c *command.Command, acquireID []byte, r *command.Result) {
-	p := command.PlainAcquireOf(c)
-	if p == nil || r.Code != command.Code_CODE_OK || c.GetSolePlainTake() != nil {
-		return
-	}
-	session, id := fsm.PlainID(p.Owner, p.Lock), cmp.Or(string(acquireID), p.RequestId)
-	first, known := l.acquires[session]
-	if !known {
-		l.acquires[session] = id
-	}
-	second := known && id != first || r.Renewed && (!known || id == "")
-	if second && l.ownerWarnings.Allow(p.Lock) {
-		l.log.Warn("an owner has acquired a lock that it already holds or waits for; from cluster version 5, such an acquire waits or is refused, "+
-			"so use renew to keep a lock, and the same request id to repeat an acquire", key.Lock, p.Lock, key.Owner, p.Owner, "user", p.Identity)
-	}
 }

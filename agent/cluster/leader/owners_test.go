@@ -43,36 +43,6 @@ func (s *sidecar) acquireAs(acquire byte, c *command.Command) *command.Result {
 	return s.result(s.lastID)
 }
 
-func TestWarningOfWhatVersion5Refuses(t *testing.T) {
-	withWarnings(t, "an owner has acquired a lock that it already holds", func(t *testing.T, v *voter, log *warnings) {
-		a, b := v.host("a"), v.host("b")
-		a.acquireAs(1, a.plain("x"))
-		b.acquireAs(1, b.plain("x"))
-		log.want(t)
-		a.acquireAs(2, a.plain("x"))
-		log.want(t, "lock=x owner=o user=uid:1@a")
-
-		b.ok(b.open(idOf("holder")).acquire("busy"))
-		b.ok(b.plainWait("busy", "1"))
-		b.ok(b.plainWait("busy", "1"))
-		log.want(t)
-		a.ok(a.plainWait("busy", "2"))
-		log.want(t, "lock=busy owner=o user=uid:1@a")
-
-		time.Sleep(59 * time.Second)
-		b.ok(b.plain("x"))
-		log.want(t)
-		time.Sleep(time.Second)
-		b.ok(b.plain("x"))
-		log.want(t, "lock=x owner=o user=uid:1@b")
-
-		v.raiseToSafeDefaults()
-		if r := a.acquireAs(3, a.plain("x")); !r.OwnerBusy {
-			t.Errorf("at version 5: got %v", r)
-		}
-	})
-}
-
 func TestWaitBehindItsOwnerCostsNoEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newVoter(t)
