@@ -162,51 +162,49 @@ func TestStoryOldClusterStaysStopped(t *testing.T) {
 // The old cluster is kept by one command on a host without a vote. That waits for the recovered cluster's lease, and
 // the tokens continue above that one's. Voters with new disks are not stopped by it either.
 func TestStoryOldClusterIsKept(t *testing.T) {
-	for _, previous := range []bool{false, true} { // the previous cluster version raises the tokens with another command
-		story(t, func(c *Cluster) {
-			c.Checks.blind()
-			old := c.Leader().Agent().ClusterID()
-			cut, undo := c.recoverByMistake()
-			voters := c.votersBut(cut)
-			const ttl = 2 * time.Minute
-			theirs := c.lock(c.open(cut, "recovered", ttl), "x")
-			undo()
-			c.awaitStop(voters...)
-			c.disownIsRefused(c.Forwarders[0])
+	story(t, func(c *Cluster) {
+		c.Checks.blind()
+		old := c.Leader().Agent().ClusterID()
+		cut, undo := c.recoverByMistake()
+		voters := c.votersBut(cut)
+		const ttl = 2 * time.Minute
+		theirs := c.lock(c.open(cut, "recovered", ttl), "x")
+		undo()
+		c.awaitStop(voters...)
+		c.disownIsRefused(c.Forwarders[0])
 
-			cut.Host.PowerOff()
-			began := time.Now()
-			c.disown(c.Forwarders[0])
-			ours := c.lock(c.open(c.Forwarders[0], "old", ttl), "x")
-			if waited := time.Since(began); waited < ttl || ours.Token <= theirs.Token {
-				c.Fatal("after %v the token is %d, want one above %d after %v", waited, ours.Token, theirs.Token, ttl)
-			}
+		cut.Host.PowerOff()
+		began := time.Now()
+		c.disown(c.Forwarders[0])
+		ours := c.lock(c.open(c.Forwarders[0], "old", ttl), "x")
+		if waited := time.Since(began); waited < ttl || ours.Token <= theirs.Token {
+			c.Fatal("after %v the token is %d, want one above %d after %v", waited, ours.Token, theirs.Token, ttl)
+		}
 
-			spare := c.Candidates[0]
-			for _, m := range voters {
-				c.waitVoters(3, 5*time.Minute)
-				time.Sleep(10 * time.Second)
-				m.Host.PowerOff()
-				m.Host.Disk.Wipe()
-				m.Host.Restart()
-				c.served(old, m)
-				c.Wait(5*time.Minute, m.Host.Name+" that runs Raft again", func() bool { return m.node() != nil })
+		spare := c.Candidates[0]
+		for _, m := range voters {
+			c.waitVoters(3, 5*time.Minute)
+			time.Sleep(10 * time.Second)
+			m.Host.PowerOff()
+			m.Host.Disk.Wipe()
+			m.Host.Restart()
+			c.served(old, m)
+			c.Wait(5*time.Minute, m.Host.Name+" that runs Raft again", func() bool { return m.node() != nil })
+		}
+		time.Sleep(time.Minute)
+		cut.Host.Restart()
+		time.Sleep(time.Minute)
+		for _, m := range append(voters, spare) {
+			if m.node() == nil || cut.node() != nil {
+				c.Fatal("%s runs Raft: %t, and the disowned cluster: %t", m.Host.Name, m.node() != nil, cut.node() != nil)
 			}
-			time.Sleep(time.Minute)
-			cut.Host.Restart()
-			time.Sleep(time.Minute)
-			for _, m := range append(voters, spare) {
-				if m.node() == nil || cut.node() != nil {
-					c.Fatal("%s runs Raft: %t, and the disowned cluster: %t", m.Host.Name, m.node() != nil, cut.node() != nil)
-				}
-			}
-			if next := c.lock(c.open(c.Forwarders[1], "later", ttl), "y"); !ours.Valid() || next.Token > ours.Token+1<<41 {
-				c.Fatal("valid: %t; the tokens have gone from %d to %d, want them raised only once", ours.Valid(), ours.Token, next.Token)
-			}
-		}, func(cfg *ClusterConfig) {
-			cfg.Voters, cfg.Candidates, cfg.Old, cfg.ReplaceAfter = 3, 1, previous, 30*time.Second
-		})
-	}
+		}
+		if next := c.lock(c.open(c.Forwarders[1], "later", ttl), "y"); !ours.Valid() || next.Token > ours.Token+1<<41 {
+			c.Fatal("valid: %t; the tokens have gone from %d to %d, want them raised only once", ours.Valid(), ours.Token, next.Token)
+		}
+	}, func(cfg *ClusterConfig) {
+		cfg.Voters, cfg.Candidates, cfg.ReplaceAfter = 3, 1, 30*time.Second
+	})
 }
 
 // A tenant's sidecar leaves the stopped cluster for the recovered one. After a disown it returns, and loses what only

@@ -40,7 +40,7 @@ func (r *Recovery) WatchRivals(ctx context.Context) error {
 		if r.cfg.Raft.Term().GetLeading() {
 			looked = r.findRival(ctx, relatives())
 			found = looked
-		} else if r.withheld.Load() || r.cfg.Raft.Node() != nil && r.isChild(heard) { // a leader of the previous release only reports a child
+		} else if r.withheld.Load() {
 			looked = r.findRival(ctx, relatives())
 		}
 		r.rivalFound.Store(found)

@@ -68,7 +68,7 @@ func TestRivalsAndTheirSides(t *testing.T) {
 		if old := strings.Contains(c.want, "this host is in the old cluster") || slices.Contains(c.others, sibling); r.Stopped() != old {
 			t.Errorf("beside %q, cluster %s stops: %t, want %t", c.others, c.own, r.Stopped(), old)
 		}
-		r.known = nil // like an agent that only hears of the rival, from a leader of the previous release
+		r.known = nil // like an agent that has only heard of the rival from its leader
 		r.HearRival(rival)
 		if got := finding.Sentence(r.RivalProblem()); got != "" {
 			t.Errorf("without a leader, an agent of %s says %q, want nothing", c.own, got)

@@ -154,7 +154,7 @@ func entry(told *linkpb.Successors, clusterID string) *linkpb.Successor {
 	return nil
 }
 
-// keep adds successors to the record. It also sets the two fields by which the previous release goes.
+// keep adds successors to the record. Disowned keeps the order of the disowns, which Follow needs.
 func (rec *record) keep(known successors) {
 	for _, s := range known {
 		rec.Successors = rec.Successors.with(s)
@@ -173,7 +173,7 @@ func (rec *record) keep(known successors) {
 	}
 }
 
-// successors returns those of the record. The previous release saves only the ids of the disowned ones.
+// successors returns those of the record. Releases before 0.16.0 saved only the ids of the disowned ones.
 func (rec *record) successors() successors {
 	known := rec.Successors
 	for _, id := range rec.Disowned {

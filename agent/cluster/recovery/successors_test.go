@@ -62,7 +62,6 @@ func (s *switchable) Node() *consensus.Node {
 	return &consensus.Node{}
 }
 
-// The record also has the stop and the disown in the fields that the previous release reads.
 func TestStopAndDisownAreSaved(t *testing.T) {
 	d := voterOf(t, "old", oldServer)
 	synctest.Test(t, func(t *testing.T) {
@@ -85,8 +84,8 @@ func TestStopAndDisownAreSaved(t *testing.T) {
 	})
 }
 
-// A disown by the previous release still holds, and raises no tokens.
-func TestDisownOfThePreviousRelease(t *testing.T) {
+// A disown that a release before 0.16.0 has saved still holds, and raises no tokens.
+func TestDisownInOldData(t *testing.T) {
 	d := voterOf(t, "old", oldServer)
 	if err := d.Save(recordKey, []byte(`{"version":1,"disowned":["`+drill+`"]}`)); err != nil {
 		t.Fatal(err)
