@@ -95,7 +95,7 @@ func withPreviousDefaults(t *testing.T) string {
 
 func TestReleasedValuesChangeNoRole(t *testing.T) {
 	reused := withPreviousDefaults(t)
-	flags := []string{api, everything, "--set=existingSecret=mine,joinOnly=true"}
+	flags := []string{api, everything, "--set=existingSecret=mine"}
 	before, after := renderChart(t, previousChart, flags...), render(t, flags...)
 	if !reflect.DeepEqual(renderChart(t, reused, flags...), after) {
 		t.Error("the old defaults give other objects than today's")
@@ -106,7 +106,9 @@ func TestReleasedValuesChangeNoRole(t *testing.T) {
 	setting := regexp.MustCompile(`RAFTLOCK_\w+"\)?, ?"value": ?(dyn\()?"[^"]*"`)
 	for name := range before {
 		settings := func(all map[string]object) []string {
-			return slices.Sorted(slices.Values(setting.FindAllString(text(t, all[name].Spec), -1)))
+			found := setting.FindAllString(text(t, all[name].Spec), -1)
+			found = slices.DeleteFunc(found, func(s string) bool { return s == `RAFTLOCK_JOIN_ONLY","value":"true"` }) // the default
+			return slices.Sorted(slices.Values(found))
 		}
 		old, now := settings(before), settings(after)
 		switch name {

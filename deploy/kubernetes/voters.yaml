@@ -152,8 +152,6 @@ spec:
             - {name: RAFTLOCK_EXPECT, value: "5"}
             # With names, a first start that is cut in two cannot make two clusters.
             - {name: RAFTLOCK_INITIAL, value: "raftlock-0,raftlock-1,raftlock-2,raftlock-3,raftlock-4"}
-            # It is always set, because an image of 0.15.0 has another default.
-            - {name: RAFTLOCK_JOIN_ONLY, value: "true"}
             - {name: RAFTLOCK_JOIN, value: "raftlock-join,raftlock-0.raftlock,raftlock-1.raftlock,raftlock-2.raftlock,raftlock-3.raftlock,raftlock-4.raftlock"}
             - {name: RAFTLOCK_ADMIN_SOCKET, value: /run/raftlock/admin.sock}
           ports:

@@ -27,7 +27,8 @@ func (s *site) installPrevious(flags string) {
 	r := released.Previous()
 	chart, err := filepath.Abs(r.ChartFile("../.."))
 	s.must(err)
-	s.sh("helm install raftlock '" + chart + "' -n $NS --create-namespace --wait --set image.tag=" + r.Version + " " + flags)
+	s.sh("helm install raftlock '" + chart + "' -n $NS --create-namespace --set image.tag=" + r.Version + " " + flags)
+	s.found()
 }
 
 // saveValues writes the file for a release that was installed without one, as upgrade.md says.

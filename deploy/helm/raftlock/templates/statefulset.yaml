@@ -84,8 +84,9 @@ spec:
             - {name: RAFTLOCK_EXPECT, value: "{{ .Values.voters }}"}
             # With names, a first start that is cut in two cannot make two clusters.
             - {name: RAFTLOCK_INITIAL, value: "{{ include "raftlock.voters" . }}"}
-            # It is always set, because an image of 0.15.0 has another default.
-            - {name: RAFTLOCK_JOIN_ONLY, value: "{{ not .Values.trial }}"}
+            {{- if .Values.trial }}
+            - {name: RAFTLOCK_JOIN_ONLY, value: "false"}
+            {{- end }}
             {{- /* A sole voter waits for silent addresses, and without hairpin NAT its own Service is one. */}}
             {{- $service := ternary "raftlock" "raftlock-join" (eq (int .Values.voters) 1) }}
             - {name: RAFTLOCK_JOIN, value: "{{ $service }},{{ include "raftlock.voters" . | replace "," ".raftlock," }}.raftlock"}
