@@ -79,8 +79,7 @@ func checkWaits(t *testing.T, p program, outcomes table, groups ...calls) {
 	tests := map[string]func(*testing.T){}
 	for _, c := range groups {
 		for name, story := range waitScenarios {
-			// In the previous release, a new client waits for the end of a drain.
-			if c.takePart(name) && (name != "drain" || !p.isOfARelease()) {
+			if c.takePart(name) {
 				tests[path.Join(c.group, name)] = func(t *testing.T) {
 					story(&waitTrial{trial: &trial{T: t, program: p}, scenario: name, calls: c, table: outcomes})
 				}

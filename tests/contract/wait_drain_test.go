@@ -46,14 +46,9 @@ func (t *waitTrial) drain() {
 	}
 }
 
-func (p program) isOfARelease() bool { return p.release.Version != "" }
-
 // expectChecks compares the checks that the latest error of each call has passed.
 func (t *waitTrial) expectChecks(names []string, want string) {
 	t.Helper()
-	if t.program.isOfARelease() {
-		return // it has no such checks
-	}
 	for _, name := range names {
 		lines := append([]string{"checks " + name}, t.printed("checks "+name)...)
 		passed := strings.Fields(lines[len(lines)-1])[2:]

@@ -50,32 +50,19 @@ func TestTheProductsLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-// A status from an agent of 0.15.0 is shown as it came, and its users have copied its alerts and units.
-// These are the headings to which that release points, apart from the alerts' own.
+// A status from an agent of the previous release is shown as it came, and its users have copied its alerts and units.
+// Each line of the file has a page to which that release points, and the anchors in it.
 func TestTheLinksOfThePreviousReleaseLeadSomewhere(t *testing.T) {
-	for page, wanted := range map[string][]string{
-		"hosts.md":      {"remove-a-dead-host", "set-the-number-of-voters"},
-		"kubernetes.md": {"choose-a-layout"},
-		"monitoring.md": {"jobs-that-hang-or-do-not-run"},
-		"network.md":    {"detours"},
-		"operate.md": {
-			"a-majority-elects-no-leader", "a-voter-is-missing", "an-outdated-copy-of-the-only-voter",
-			"keys-and-certificates", "permission-denied-on-the-socket", "the-data-directory-was-deleted-or-moved-away",
-		},
-		"placement.md": {"spread-the-voters-over-machines"},
-		"recover.md": {
-			"data-that-cannot-be-used", "every-disk-is-lost", "if-the-old-cluster-returns",
-			"if-the-recovery-was-a-mistake", "no-agent-survives", "when-the-majority-is-lost",
-		},
-		"regions.md":         {"where-to-put-the-voters"},
-		"schedulers.md":      {"choose-the-minimum-time"},
-		"security.md":        {"certificates-of-your-own"},
-		"shell-reference.md": {"metadata"},
-	} {
-		have := anchors(t, filepath.Join(root, "docs", page))
-		for _, anchor := range wanted {
+	list, err := os.ReadFile("testdata/released-links.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(list)) {
+		words := strings.Fields(line)
+		have := anchors(t, filepath.Join(root, "docs", words[0]))
+		for _, anchor := range words[1:] {
 			if !slices.Contains(have, anchor) {
-				t.Errorf("0.15.0 links to docs/%s#%s, which has no such heading", page, anchor)
+				t.Errorf("the previous release links to docs/%s#%s, which has no such heading", words[0], anchor)
 			}
 		}
 	}
