@@ -68,7 +68,7 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	}
 	causes.Add(a.tenantProblems(members)...)
 	causes.Add(gossip, finding.CAExpires.From(host))
-	causes.Add(members.Found()...)
+	causes.Add(members.GetFindings()...)
 	causes.Add(a.cfg.Bootstrap.ExpectWarning(int(members.Voters)))
 	members.Findings = causes
 	return members, obstacle

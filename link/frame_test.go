@@ -72,10 +72,10 @@ func TestVersion(t *testing.T) {
 		want       uint32
 		acceptable bool
 	}{
-		{"the previous one", 1, 1, 1, true},
+		{"the previous release", 1, 2, 2, true},
 		{"newer too", 1, 9, VersionMax, true},
 		{"newer only", VersionMax + 1, 9, VersionMax, false},
-		{"older only", 0, 0, 0, false},
+		{"older only", 1, 1, 1, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got, ok := Version(&linkpb.Hello{VersionMin: c.low, VersionMax: c.high})

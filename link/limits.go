@@ -10,10 +10,8 @@ import (
 
 // The versions of the peer protocol that this build speaks.
 const (
-	VersionMin = 1
+	VersionMin = 2
 	VersionMax = 2
-	// VersionReleaseByToken is the first version in which the leader knows Propose.unsure.
-	VersionReleaseByToken = 2
 )
 
 // Limits of the peer port.

@@ -107,7 +107,7 @@ func (h *handler) Admit(hello *linkpb.Hello) *linkpb.Welcome {
 	if h.admit != nil {
 		return h.admit(hello)
 	}
-	return &linkpb.Welcome{Version: 1, ServerId: "server", Term: 3}
+	return &linkpb.Welcome{Version: VersionMax, ServerId: "server", Term: 3}
 }
 
 func (h *handler) Link(_ *linkpb.Hello, _ *linkpb.Welcome, conn DownConn) {
@@ -159,7 +159,7 @@ func (n *testNet) serving(t testing.TB, addr string, h *handler) (stop func()) {
 func (n *testNet) client() *Client { return NewClient(n.dial) }
 
 func hello() *linkpb.Hello {
-	return &linkpb.Hello{VersionMin: 1, VersionMax: 1, ClusterId: "cluster", Agent: "agent", Incarnation: 7, Link: 1}
+	return &linkpb.Hello{VersionMin: VersionMin, VersionMax: VersionMax, ClusterId: "cluster", Agent: "agent", Incarnation: 7, Link: 1}
 }
 
 func question() *linkpb.Question {

@@ -27,7 +27,7 @@ type tenantPort struct {
 func (p tenantPort) ServeTenant(ctx context.Context, login *linkpb.Login, welcome func(*linkpb.Welcome) error, conn TenantConn) {
 	if !strings.HasPrefix(login.Token, "good") {
 		_ = welcome(&linkpb.Welcome{Refusal: linkpb.Welcome_REFUSAL_DENIED})
-	} else if welcome(&linkpb.Welcome{Version: 1}) == nil {
+	} else if welcome(&linkpb.Welcome{Version: VersionMax}) == nil {
 		p.links <- conn
 		<-ctx.Done()
 	}

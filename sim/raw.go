@@ -211,7 +211,7 @@ func (r *RawAgent) Link(leader *Member) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	conn, _, err := r.host.Network().Dial(ctx, leader.Host.Addr(), &linkpb.Hello{
-		VersionMin: 1, VersionMax: 1, ClusterId: leader.Agent().ClusterID(),
+		VersionMin: link.VersionMin, VersionMax: link.VersionMax, ClusterId: leader.Agent().ClusterID(),
 		Agent: r.host.Name, Incarnation: r.Incarnation, Link: r.number,
 	})
 	if err != nil {

@@ -95,7 +95,7 @@ func TestStoryReplacedLink(t *testing.T) {
 		serve := func(number uint64) *deafConn {
 			conn := newDeafConn()
 			hello := &linkpb.Hello{
-				VersionMin: 1, VersionMax: 1, ClusterId: leader.ClusterID(), Agent: "raw", Incarnation: raw.Incarnation, Link: number,
+				VersionMin: link.VersionMin, VersionMax: link.VersionMax, ClusterId: leader.ClusterID(), Agent: "raw", Incarnation: raw.Incarnation, Link: number,
 			}
 			welcome := leader.Admit(hello)
 			links.Go(func() { leader.Link(hello, welcome, conn) })

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -73,7 +74,7 @@ func TestStorySlowDiskIsNamedWithoutALeader(t *testing.T) {
 		namesDisk := func() bool {
 			time.Sleep(10 * time.Second)
 			members, _ := survivor.Agent().Survey(context.Background(), "")
-			return slices.ContainsFunc(members.Found().Sentences(), func(line string) bool {
+			return slices.ContainsFunc(finding.List(members.GetFindings()).Sentences(), func(line string) bool {
 				return strings.HasPrefix(line, "the disk of "+survivor.Host.Name+" is slow: a write takes 30")
 			})
 		}

@@ -179,7 +179,7 @@ var (
 	AwaitsDirectLink  = NotReadyYet.or("waiting until this agent reaches the leader at {address} without a detour", "")
 	Detour            = row(Row{
 		Code: "detour", Severity: Starting, Manual: "docs/repair.md#a-host-is-cut-off",
-		Text: "no direct path to the leader {leader} at {address}", // clients of 0.15.0 search the words before {leader}
+		Text: "no direct path to the leader {leader} at {address}",
 	})
 )
 
@@ -196,7 +196,7 @@ const (
 var (
 	ForeignTarget = row(Row{
 		Code: "foreign_target", Severity: Outlook, Manual: "docs/operate.md#keys-and-certificates",
-		Text: "no connection to {target and error}", // the CLI of 0.15.0 searches for the first words
+		Text: "no connection to {target and error}",
 	})
 	OnDetour = row(Row{
 		Code: "on_detour", Severity: Outlook, Manual: "docs/repair.md#a-host-is-cut-off",
@@ -550,10 +550,4 @@ var (
 		Text: "no other host can reach this agent, because it listens on a loopback address",
 		Cure: "for a cluster of several hosts, set bind and join, and start it again",
 	})
-)
-
-// The sentences of a leader of 0.15.0, which sends no findings.
-var (
-	OldOutlook = row(Row{Code: "old_outlook", Severity: Outlook, Manual: "docs/upgrade.md", Text: "{a sentence from a leader of 0.15.0}"})
-	OldWarning = row(Row{Code: "old_warning", Severity: Warning, Manual: "docs/upgrade.md", Text: "{a sentence from a leader of 0.15.0}"})
 )

@@ -8,7 +8,7 @@ const (
 	Unknown = "unknown"
 )
 
-// Text has the parts of a refusal. Only Problem is required. The previous release splits the string, so its form must stay.
+// Text has the parts of a refusal. Only Problem is required.
 type Text struct {
 	Problem string
 	Applied string // No or Unknown
@@ -26,8 +26,7 @@ func (t Text) String() string {
 	return text
 }
 
-// Drained is the problem of a request that an agent refuses during a drain. The previous release's clients
-// look for these words, so they must stay.
+// Drained is the problem of a request that an agent refuses during a drain.
 const Drained = "this host's agent is being drained, and accepts no new locks"
 
 // DeadSocket explains a socket that refuses connections. Its file exists, so the path is probably right.

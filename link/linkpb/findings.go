@@ -1,43 +1,28 @@
 package linkpb
 
 import (
-	"slices"
-
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftlock/raftlock/api/finding"
 )
 
-// Add adds those of the findings that are not nil. It adds their sentences too, which agents of 0.15.0 read.
+// Add adds those of the findings that are not nil. All but the warnings also become sentences of the outlook, which
+// a drain and the commands that change the members print.
 func (m *MembersAnswer) Add(findings ...*finding.Finding) {
 	for _, f := range findings {
-		switch {
-		case f == nil:
+		if f == nil {
 			continue
-		case f.Severity == finding.Warning:
-			m.Warnings = append(m.Warnings, finding.Sentence(f))
-		default:
+		}
+		if f.Severity != finding.Warning {
 			m.Outlook = append(m.Outlook, finding.Sentence(f))
 		}
 		m.Findings = append(m.Findings, f)
 	}
 }
 
-// Found returns a new list of the answer's findings. Those of a leader of 0.15.0 are its sentences, as they came.
-// m may be nil.
-func (m *MembersAnswer) Found() finding.List {
-	if len(m.GetFindings()) > 0 {
-		return slices.Clone(m.Findings)
-	}
-	return slices.Concat(finding.OldOutlook.Each(m.GetOutlook()...), finding.OldWarning.Each(m.GetWarnings()...))
-}
-
-// Found returns the problem as a new finding. That of a server of 0.15.0 has its sentence, as it came.
+// Found returns a copy of the problem's finding, to which the caller may add values.
 func (p *TenantProblem) Found() *finding.Finding {
-	f := &finding.Finding{Code: p.Kind, Severity: finding.Outlook, Text: p.Text, Manual: finding.TenantsFile.Manual, Values: map[string]string{}}
-	if p.Fault {
-		f.Severity = finding.Fault
-	}
+	f := &finding.Finding{Values: map[string]string{}}
 	proto.Merge(f, p.Finding)
 	return f
 }

@@ -1788,11 +1788,7 @@ func (x *TenantPort) GetEntriesDigest() string {
 type TenantProblem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A value of the label of raftlock_problem.
-	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	// The cluster counts as degraded.
-	Fault bool `protobuf:"varint,3,opt,name=fault,proto3" json:"fault,omitempty"`
-	// The same as a value. A server of 0.15.0 neither sends nor reads it.
+	Kind          string      `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Finding       *v1.Finding `protobuf:"bytes,4,opt,name=finding,proto3" json:"finding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1835,20 +1831,6 @@ func (x *TenantProblem) GetKind() string {
 	return ""
 }
 
-func (x *TenantProblem) GetText() string {
-	if x != nil {
-		return x.Text
-	}
-	return ""
-}
-
-func (x *TenantProblem) GetFault() bool {
-	if x != nil {
-		return x.Fault
-	}
-	return false
-}
-
 func (x *TenantProblem) GetFinding() *v1.Finding {
 	if x != nil {
 		return x.Finding
@@ -1871,8 +1853,7 @@ type Propose struct {
 	AcquireId []byte `protobuf:"bytes,6,opt,name=acquire_id,json=acquireId,proto3" json:"acquire_id,omitempty"`
 	// For a plain release: its caller has named the token.
 	ByToken bool `protobuf:"varint,7,opt,name=by_token,json=byToken,proto3" json:"by_token,omitempty"`
-	// For such a release: since proves nothing, so it must be refused unless the token is enough. It needs
-	// version 2 of this protocol.
+	// For such a release: since proves nothing, so it must be refused unless the token is enough.
 	Unsure bool `protobuf:"varint,8,opt,name=unsure,proto3" json:"unsure,omitempty"`
 	// For a plain release: the holder's process has exited. From cluster version 5, the leader logs the command as plain_exit.
 	Exited        bool `protobuf:"varint,9,opt,name=exited,proto3" json:"exited,omitempty"`
@@ -5001,9 +4982,7 @@ type MembersAnswer struct {
 	TenantLinks []*TenantLink `protobuf:"bytes,22,rep,name=tenant_links,json=tenantLinks,proto3" json:"tenant_links,omitempty"`
 	// What only the answering leader can find. The members' own problems are in their vitals.
 	TenantProblems []*TenantProblem `protobuf:"bytes,23,rep,name=tenant_problems,json=tenantProblems,proto3" json:"tenant_problems,omitempty"`
-	// As in the StatusResponse of the public API.
-	Warnings []string `protobuf:"bytes,24,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// What outlook and warnings say, as values. A leader of 0.15.0 sends none.
+	// What outlook says, as values, and the warnings.
 	Findings      []*v1.Finding `protobuf:"bytes,25,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5119,13 +5098,6 @@ func (x *MembersAnswer) GetTenantLinks() []*TenantLink {
 func (x *MembersAnswer) GetTenantProblems() []*TenantProblem {
 	if x != nil {
 		return x.TenantProblems
-	}
-	return nil
-}
-
-func (x *MembersAnswer) GetWarnings() []string {
-	if x != nil {
-		return x.Warnings
 	}
 	return nil
 }
@@ -6027,7 +5999,7 @@ type FoundingList struct {
 	ClusterId string            `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Founder   string            `protobuf:"bytes,2,opt,name=founder,proto3" json:"founder,omitempty"`
 	Members   []*FoundingMember `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
-	// The cluster version with which the cluster begins. The previous release sends none.
+	// The cluster version with which the cluster begins.
 	Version       uint32 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6364,8 +6336,6 @@ type FoundingAnswer struct {
 	Standing FoundingAnswer_Standing `protobuf:"varint,5,opt,name=standing,proto3,enum=raftlock.link.v1.FoundingAnswer_Standing" json:"standing,omitempty"`
 	// If ok is false: a human-readable reason.
 	Reason string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
-	// If ok is false: always true. Without it, the previous release advises upgrading this agent.
-	KnowsOrders bool `protobuf:"varint,7,opt,name=knows_orders,json=knowsOrders,proto3" json:"knows_orders,omitempty"`
 	// With a promise: the list's version, or the highest one that the agent knows if that is lower.
 	Version       uint32 `protobuf:"varint,8,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -6442,13 +6412,6 @@ func (x *FoundingAnswer) GetReason() string {
 		return x.Reason
 	}
 	return ""
-}
-
-func (x *FoundingAnswer) GetKnowsOrders() bool {
-	if x != nil {
-		return x.KnowsOrders
-	}
-	return false
 }
 
 func (x *FoundingAnswer) GetVersion() uint32 {
@@ -6593,12 +6556,10 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x10\n" +
 	"\x03pin\x18\x02 \x01(\tR\x03pin\x12;\n" +
 	"\bproblems\x18\x04 \x03(\v2\x1f.raftlock.link.v1.TenantProblemR\bproblems\x12%\n" +
-	"\x0eentries_digest\x18\x05 \x01(\tR\rentriesDigestJ\x04\b\x03\x10\x04R\aproblem\"}\n" +
+	"\x0eentries_digest\x18\x05 \x01(\tR\rentriesDigestJ\x04\b\x03\x10\x04R\aproblem\"_\n" +
 	"\rTenantProblem\x12\x12\n" +
-	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
-	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
-	"\x05fault\x18\x03 \x01(\bR\x05fault\x12.\n" +
-	"\afinding\x18\x04 \x01(\v2\x14.raftlock.v1.FindingR\afinding\"\xa5\x02\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12.\n" +
+	"\afinding\x18\x04 \x01(\v2\x14.raftlock.v1.FindingR\afindingJ\x04\b\x02\x10\x03J\x04\b\x03\x10\x04\"\xa5\x02\n" +
 	"\aPropose\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.raftlock.command.v1.CommandR\acommand\x12-\n" +
@@ -6888,7 +6849,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\"7\n" +
 	"\aMembers\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
-	"\x05brief\x18\x02 \x01(\bR\x05brief\"\x8f\x05\n" +
+	"\x05brief\x18\x02 \x01(\bR\x05brief\"\xf9\x04\n" +
 	"\rMembersAnswer\x126\n" +
 	"\aservers\x18\x01 \x03(\v2\x1c.raftlock.link.v1.RaftServerR\aservers\x12\x18\n" +
 	"\aoutlook\x18\x02 \x03(\tR\aoutlook\x12\x18\n" +
@@ -6902,10 +6863,9 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x0ftenants_address\x18\x14 \x01(\tR\x0etenantsAddress\x125\n" +
 	"\atenants\x18\x15 \x03(\v2\x1b.raftlock.link.v1.TenantUseR\atenants\x12?\n" +
 	"\ftenant_links\x18\x16 \x03(\v2\x1c.raftlock.link.v1.TenantLinkR\vtenantLinks\x12H\n" +
-	"\x0ftenant_problems\x18\x17 \x03(\v2\x1f.raftlock.link.v1.TenantProblemR\x0etenantProblems\x12\x1a\n" +
-	"\bwarnings\x18\x18 \x03(\tR\bwarnings\x120\n" +
+	"\x0ftenant_problems\x18\x17 \x03(\v2\x1f.raftlock.link.v1.TenantProblemR\x0etenantProblems\x120\n" +
 	"\bfindings\x18\x19 \x03(\v2\x14.raftlock.v1.FindingR\bfindingsB\x12\n" +
-	"\x10_state_max_bytes\"\x94\x01\n" +
+	"\x10_state_max_bytesJ\x04\b\x18\x10\x19\"\x94\x01\n" +
 	"\n" +
 	"TenantLink\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1e\n" +
@@ -7015,7 +6975,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1d\n" +
 	"\n" +
-	"founder_id\x18\x02 \x01(\tR\tfounderId\"\xfe\x02\n" +
+	"founder_id\x18\x02 \x01(\tR\tfounderId\"\xe1\x02\n" +
 	"\x0eFoundingAnswer\x12\x0e\n" +
 	"\x02ok\x18\x01 \x01(\bR\x02ok\x12\x1f\n" +
 	"\vpromised_to\x18\x02 \x01(\tR\n" +
@@ -7023,14 +6983,13 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\afounder\x18\x03 \x01(\tR\afounder\x12\x1b\n" +
 	"\tmember_of\x18\x04 \x01(\tR\bmemberOf\x12E\n" +
 	"\bstanding\x18\x05 \x01(\x0e2).raftlock.link.v1.FoundingAnswer.StandingR\bstanding\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason\x12!\n" +
-	"\fknows_orders\x18\a \x01(\bR\vknowsOrders\x12\x18\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x18\n" +
 	"\aversion\x18\b \x01(\rR\aversion\"h\n" +
 	"\bStanding\x12\x18\n" +
 	"\x14STANDING_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fSTANDING_STANDS\x10\x01\x12\x15\n" +
 	"\x11STANDING_COMPLETE\x10\x02\x12\x16\n" +
-	"\x12STANDING_ABANDONED\x10\x03*T\n" +
+	"\x12STANDING_ABANDONED\x10\x03J\x04\b\a\x10\b*T\n" +
 	"\n" +
 	"Membership\x12\x1a\n" +
 	"\x16MEMBERSHIP_UNSPECIFIED\x10\x00\x12\x15\n" +

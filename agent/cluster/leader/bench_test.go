@@ -73,7 +73,7 @@ type peers struct {
 	leader *Leader
 }
 
-func (p peers) Admit(*linkpb.Hello) *linkpb.Welcome { return &linkpb.Welcome{Version: 1} }
+func (p peers) Admit(*linkpb.Hello) *linkpb.Welcome { return &linkpb.Welcome{Version: link.VersionMax} }
 
 func (p peers) Link(h *linkpb.Hello, _ *linkpb.Welcome, conn link.DownConn) { p.leader.Serve(h, conn) }
 
@@ -96,7 +96,7 @@ func linked(b *testing.B, l *Leader, n int) (links []link.UpConn) {
 	})
 	for i := range n {
 		u, _, err := c.Dial(ctx, listener.Addr().String(), &linkpb.Hello{
-			VersionMin: 1, VersionMax: 1, Agent: fmt.Sprint("agent", i), Incarnation: uint64(i + 1), Link: 1,
+			VersionMin: link.VersionMin, VersionMax: link.VersionMax, Agent: fmt.Sprint("agent", i), Incarnation: uint64(i + 1), Link: 1,
 		})
 		if err != nil {
 			b.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -23,7 +24,7 @@ func (v *voter) wantProblems(texts ...string) {
 	v.t.Helper()
 	synctest.Wait()
 	got := v.leader.Guard().Problems()
-	if !slices.EqualFunc(got, texts, func(p *tenants.Problem, text string) bool { return strings.Contains(p.Text, text) }) {
+	if !slices.EqualFunc(got, texts, func(p *tenants.Problem, text string) bool { return strings.Contains(finding.Sentence(p.Finding), text) }) {
 		v.t.Errorf("the problems are %v, want %q", got, texts)
 	}
 }

@@ -119,7 +119,7 @@ func (b *Bootstrap) expects(l *list) bool {
 // refuseLocked returns a refusal that names this agent's cluster and the bootstrap attempt that
 // it has agreed to, if any.
 func (b *Bootstrap) refuseLocked() *linkpb.FoundingAnswer {
-	a := &linkpb.FoundingAnswer{MemberOf: b.rec.Cluster, KnowsOrders: true}
+	a := &linkpb.FoundingAnswer{MemberOf: b.rec.Cluster}
 	if b.rec.Promise != nil {
 		a.PromisedTo, a.Founder = b.rec.Promise.ClusterID, b.rec.Promise.Founder
 	}

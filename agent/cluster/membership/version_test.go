@@ -30,7 +30,7 @@ func TestOlderFirstVoterLowersTheVersion(t *testing.T) {
 	for _, older := range hostNames(3) {
 		story(t, shape{agents: 3, expect: 3}, func(w *world) {
 			w.hosts[older].older = true
-			w.foundsAt(0, command.VersionFirst)
+			w.foundsAt(command.VersionNewest-1, command.VersionNewest-1)
 		})
 	}
 }

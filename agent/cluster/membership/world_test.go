@@ -82,7 +82,7 @@ type host struct {
 	initial   []string
 	forwarder bool
 	joinOnly  bool
-	// older is true if the host runs the previous release, which knows no version in a list.
+	// older is true if the host runs a release that knows only a lower cluster version.
 	older bool
 	// key is the host's key. Hosts with different keys do not talk to each other.
 	key string
@@ -271,7 +271,7 @@ func (p *proc) run(ctx context.Context, rand io.Reader) {
 	cfg.Expect, cfg.Initial, cfg.Forwarder = p.host.expect, p.host.initial, p.host.forwarder
 	cfg.JoinOnly = p.host.joinOnly
 	if p.host.older {
-		cfg.Version = 0
+		cfg.Version--
 	}
 	cfg.View, cfg.Store, cfg.Ask, cfg.Log, cfg.Rand = p, p, p, p.w.log.With("host", p.host.name), rand
 	if p.host.targets != nil {

@@ -28,7 +28,7 @@ func NewProblem(f *finding.Finding) *Problem {
 	for name, value := range f.Values {
 		f.Values[name] = cut(value)
 	}
-	return &Problem{Kind: f.Code, Text: finding.Sentence(f), Fault: f.Severity == finding.Fault, Finding: f}
+	return &Problem{Kind: f.Code, Finding: f}
 }
 
 // Quote returns a name that a tenant may have chosen, shortened and in quotes.

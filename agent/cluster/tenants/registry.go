@@ -136,7 +136,7 @@ func (r *Registry) Load(text string) error {
 	}
 	r.cfg.Log.Info("read the tenants file", "tenants", len(f.tenants), "hash", r.Digest())
 	if warning := r.Warning(); warning != nil {
-		r.cfg.Log.Warn("possible mistake in the tenants file", "reason", warning.Text)
+		r.cfg.Log.Warn("possible mistake in the tenants file", "reason", finding.Sentence(warning.Finding))
 	}
 	return nil
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link"
 )
 
 // ErrAbandoned means that a release was dropped, because its caller has gone and may have taken the
@@ -62,7 +61,7 @@ func (c *Client) stampRelease(x *call) bool {
 	case x.delivery.MaybeApplied(), after <= c.appliedBeforeLink:
 		// A new leader does not know what was renewed before its time, so only the token can decide.
 		x.unsure = true
-		return !x.by.NoToken && c.up.Version >= link.VersionReleaseByToken
+		return !x.by.NoToken
 	case x.by.NoToken && !c.heldBefore(x.cmd.GetPlainRelease(), after):
 		return false // the token may be that of the owner's next grant
 	}

@@ -6,9 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/local/uplink"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
@@ -51,12 +49,12 @@ func TestReleaseOfACallerThatHasGone(t *testing.T) {
 		token         uint64
 		noToken, sent bool
 	}{
-		"acquired again":                 {meanwhile: func(s *cluster) { s.grants(5, 9) }, token: 5, sent: true},
-		"a new link":                     {meanwhile: (*cluster).relink, token: 5, sent: true},
-		"acquired again, and a new link": {meanwhile: func(s *cluster) { s.grants(5, 8); s.relink() }, token: 5},
-		"no token":                       {meanwhile: func(*cluster) {}, token: 5, noToken: true, sent: true},
-		"no token, and a new grant":      {meanwhile: func(s *cluster) { s.grants(6, 8) }, token: 6, noToken: true},
-		"no token, granted elsewhere":    {meanwhile: func(*cluster) {}, token: 6, noToken: true},
+		"acquired again": {meanwhile: func(s *cluster) { s.grants(5, 9) }, token: 5, sent: true},
+		"a new link":     {meanwhile: (*cluster).relink, token: 5, sent: true},
+		"no token, acquired again, and a new link": {meanwhile: func(s *cluster) { s.grants(5, 8); s.relink() }, token: 5, noToken: true},
+		"no token":                    {meanwhile: func(*cluster) {}, token: 5, noToken: true, sent: true},
+		"no token, and a new grant":   {meanwhile: func(s *cluster) { s.grants(6, 8) }, token: 6, noToken: true},
+		"no token, granted elsewhere": {meanwhile: func(*cluster) {}, token: 6, noToken: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withCluster(t, func(t *testing.T, s *cluster) {
@@ -77,7 +75,7 @@ func TestReleaseOfACallerThatHasGone(t *testing.T) {
 	}
 }
 
-// A leader that can judge by the token gets the release in any case, and is told that its index proves nothing.
+// The leader gets a release with a token in any case, and is told that its index proves nothing.
 func TestReleaseWithATokenOutlastsItsCaller(t *testing.T) {
 	for _, noToken := range []bool{false, true} {
 		withCluster(t, func(t *testing.T, s *cluster) {
@@ -87,8 +85,7 @@ func TestReleaseWithATokenOutlastsItsCaller(t *testing.T) {
 				t.Errorf("first sent %v", p)
 			}
 			gone.Store(true)
-			s.link = &wire{}
-			s.c.LinkUp(&uplink.Link{Sender: s.link, Version: link.VersionReleaseByToken})
+			s.relink()
 			if noToken {
 				s.wantAbandoned(failed)
 				return
@@ -102,7 +99,7 @@ func TestReleaseWithATokenOutlastsItsCaller(t *testing.T) {
 	}
 }
 
-func TestReleaseIsNotResentAfterItsCallerHasGone(t *testing.T) {
+func TestReleaseWithoutATokenIsNotResentAfterItsCallerHasGone(t *testing.T) {
 	for name, event := range map[string]func(*cluster, *linkpb.Propose){
 		"a new link": func(s *cluster, _ *linkpb.Propose) { s.relink() },
 		"superseded": func(s *cluster, p *linkpb.Propose) { s.applied(p, &command.Result{Code: command.Code_CODE_SUPERSEDED}) },
@@ -110,7 +107,7 @@ func TestReleaseIsNotResentAfterItsCallerHasGone(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withCluster(t, func(_ *testing.T, s *cluster) {
 				var gone atomic.Bool
-				failed := s.releases(5, Releaser{Departure: func() (uint64, bool) { return 1, gone.Load() }})
+				failed := s.releases(5, Releaser{NoToken: true, Departure: func() (uint64, bool) { return 1, gone.Load() }})
 				p := s.proposal()
 				gone.Store(true)
 				event(s, p)

@@ -84,7 +84,7 @@ func (s *search) serveLink(ctx context.Context, to target) error {
 			}
 		})
 	}
-	s.cfg.Parts.LinkUp(&uplink.Link{Sender: out, LeaderID: welcome.ServerId, Hops: hops, Version: welcome.Version})
+	s.cfg.Parts.LinkUp(&uplink.Link{Sender: out, LeaderID: welcome.ServerId, Hops: hops})
 	s.receive(conn, out, leader)
 	s.cfg.Parts.LinkDown()
 	if ctx.Err() == nil {

@@ -122,7 +122,7 @@ func (t *Tenant) serve(ctx context.Context, a *attempt) (next *attempt) {
 	defer both.Wait()
 	defer up.Close()
 	both.Go(up.Run)
-	t.cfg.Parts.LinkUp(&uplink.Link{Sender: current.sender, LeaderID: w.ServerId, Hops: 1, Version: w.Version})
+	t.cfg.Parts.LinkUp(&uplink.Link{Sender: current.sender, LeaderID: w.ServerId, Hops: 1})
 	both.Go(func() {
 		defer end()
 		defer t.cfg.Parts.LinkDown()

@@ -8,11 +8,9 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/agent/local/audit"
-	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/internal/errortext"
 	"github.com/raftlock/raftlock/link"
 )
 
@@ -78,11 +76,5 @@ func TestAChangeIsLoggedUnlessItWasRefused(t *testing.T) {
 				}
 			})
 		}
-	}
-}
-
-func TestClientsKnowTheWordsOfADrain(t *testing.T) {
-	if got := session.ErrDrained.Error(); got != errortext.Drained {
-		t.Errorf("an agent says %q, and clients look for %q", got, errortext.Drained)
 	}
 }

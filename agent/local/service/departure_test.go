@@ -8,6 +8,7 @@ import (
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm/command"
 )
 
 // A release outlasts its cancelled request, but not for long. One that is dropped is logged.
@@ -28,8 +29,9 @@ func TestReleaseOutlastsItsCaller(t *testing.T) {
 		if err := release(a.client.Position()); err != nil || log.Len() > 0 {
 			t.Errorf("a caller that has just gone: %v; the log has %q", err, &log)
 		}
-		if err := release(0); err == nil || len(a.proposed) != 1 || !strings.Contains(log.String(), "dropped a release") {
-			t.Errorf("a caller that went at an unknown time: %v; proposed %v; the log has %q", err, a.proposed, &log)
+		a.answer = &command.Result{Code: command.Code_CODE_SUPERSEDED}
+		if err := release(0); err == nil || len(a.proposed) != 2 || !strings.Contains(log.String(), "dropped a release") {
+			t.Errorf("a release that the leader finds too late: %v; proposed %v; the log has %q", err, a.proposed, &log)
 		}
 		a.client.LinkDown()
 		began := time.Now()

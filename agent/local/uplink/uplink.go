@@ -33,8 +33,6 @@ type Link struct {
 	// agent leads). Both are used only in traces.
 	LeaderID string
 	Hops     int
-	// Version is the version of the protocol that both ends speak.
-	Version uint32
 
 	lastID atomic.Uint64 // the number of the newest request, of any part
 }

@@ -1322,7 +1322,7 @@ type StatusResponse struct {
 	// doing says how. It does not help to start missing voters.
 	Replaced bool `protobuf:"varint,70,opt,name=replaced,proto3" json:"replaced,omitempty"`
 	// All that the agent has found, with the most urgent problem first. doing, starting, outlook, warnings,
-	// tenants_fault and replaced are derived from these. An agent of 0.15.0 sends none.
+	// tenants_fault and replaced are derived from these.
 	Findings      []*Finding `protobuf:"bytes,71,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -57,9 +57,8 @@ func failsAuthentication(s raftlock.Status) bool {
 // onKnownAgents says who has a key that nobody is known to lack. Agents without a common key do not gossip, so
 // they cannot tell each other which keys they have.
 func onKnownAgents(s raftlock.Status) string {
-	mayDiffer := failsAuthentication(s) || len(s.Findings) == 0 && len(s.Outlook) > 0 // 0.15.0 sends only sentences
 	switch {
-	case s.HasQuorum && (!mayDiffer || !s.Conditions.Has(health.VoterMissing)):
+	case s.HasQuorum && (!failsAuthentication(s) || !s.Conditions.Has(health.VoterMissing)):
 		return "on all agents" // scripts wait for these words during a rotation
 	case slices.ContainsFunc(s.Nodes, func(n raftlock.Node) bool { return n.Alive && n.Name != s.Agent }):
 		return "on the agents that answer"

@@ -19,7 +19,6 @@ func TestAKeyIsNotSaidToBeOnAgentsThatMayRefuseIt(t *testing.T) {
 	}{
 		{"healthy, with a foreign join target", raftlock.Status{HasQuorum: true, Nodes: two, Outlook: words, Findings: refused}, "on all agents"},
 		{"a dead voter", raftlock.Status{HasQuorum: true, Nodes: two, Conditions: degraded, Outlook: []string{"n3 is gone"}, Findings: found(finding.SilentMember, "n3")}, "on all agents"},
-		{"0.15.0 does not say why a voter is missing", raftlock.Status{HasQuorum: true, Nodes: two, Conditions: degraded, Outlook: words}, "on the agents that answer"},
 		{"a voter with another key", raftlock.Status{HasQuorum: true, Nodes: two, Conditions: degraded, Outlook: words, Findings: refused}, "on the agents that answer"},
 		{"two with the wrong key", raftlock.Status{Nodes: two}, "on the agents that answer"},
 		{"alone", raftlock.Status{Nodes: two[:1]}, "on this agent"},
