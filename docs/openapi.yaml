@@ -137,7 +137,7 @@ paths:
           example: jobs/hourly
         - name: limit
           in: query
-          description: The page size. Without it, a page has up to 1000 locks, or 100 under a leader of 0.15.0. A page also ends at about 256 KiB.
+          description: The page size. Without it, a page has up to 1000 locks. A page also ends at about 256 KiB.
           schema: {type: integer, minimum: 1, maximum: 1000}
           example: 100
         - name: people
