@@ -18,7 +18,7 @@ import (
 type ServerID = raft.ServerID
 
 // Config is the configuration of a Node. Start from DefaultConfig and set every field that it
-// leaves empty. Only FoundingVersion, TokensFromOne, DiskDelay, Metrics, Changes, BeforeApply, Observe and Confirmed are optional.
+// leaves empty. Only FoundingVersion, FirstTokens, DiskDelay, Metrics, Changes, BeforeApply, Observe and Confirmed are optional.
 type Config struct {
 	// Config configures the server of the Raft library: its id, transport, stores and timeouts.
 	hraft.Config
@@ -57,9 +57,8 @@ type Config struct {
 	// possible disk restore, it also provides a lower limit for fencing tokens (Node.jumpTokens). After
 	// a restore, it provides an unused Raft term too (Node.leap).
 	Wall func() time.Time
-	// TokensFromOne lets a new cluster's tokens begin at 1 instead of the clock. It is for throwaway
-	// clusters, which replace no other.
-	TokensFromOne bool
+	// FirstTokens says where a new cluster's tokens begin.
+	FirstTokens FirstTokens
 	// Random returns a random number below n, which varies jumps of the tokens and leaps of the term. It must not
 	// repeat itself after a restore; the default uses crypto/rand. Calls may be concurrent.
 	Random func(n uint64) uint64

@@ -154,7 +154,7 @@ func (c *cluster) config(m *member) Config {
 	cfg.Asker, cfg.Lead = asker{c, m.id}, m.side.lead
 	cfg.LeaderApplied = func() uint64 { return c.leaderApplied(m) }
 	cfg.Outgrown = func(_ []Server, end LogEnd) bool { return c.hasMore(m, end) }
-	cfg.Wall, cfg.TokensFromOne = time.Now, true
+	cfg.Wall, cfg.FirstTokens = time.Now, TokensFromOne
 	cfg.Log = testLog()
 	cfg.Fatal = func(err error) { m.fatal <- err }
 	cfg.Observe = func(s *fsm.State, _ *raft.Log, o fsm.Outcome) { c.observe(m.id, s.Hash(), o.Index) }

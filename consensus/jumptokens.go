@@ -14,6 +14,21 @@ import (
 // stays below the clock, a jump to the clock ends above every token that a lost or restored disk has forgotten.
 const tokensPerSecond = 1 << 21
 
+// FirstTokens says where a new cluster's tokens begin. Only a throwaway cluster, which replaces no other, may begin
+// below the clock.
+type FirstTokens int
+
+const (
+	TokensFromClock FirstTokens = iota
+	TokensFromOne
+	// TokensForTests begin at a fixed number just above 10^15. They are as long as a real cluster's, but lower, so a
+	// test that writes to a real store does not fence that cluster out.
+	TokensForTests
+)
+
+// testSeconds is the first second whose tokens have 16 digits. It was in 1985.
+const testSeconds = 1_000_000_000_000_000/tokensPerSecond + 1
+
 // A jump to the clock has two margins, in case the clock is wrong. The leader waits until the clock has caught up
 // with them.
 const (
@@ -60,8 +75,10 @@ func (n *Node) jumpTokens(l *Leadership) error {
 		switch token = s.Token(); {
 		case unverified:
 			j = n.jumpAfterRestart(s, now)
-		case token == 0 && !n.cfg.TokensFromOne:
+		case token == 0 && n.cfg.FirstTokens == TokensFromClock:
 			j = firstJump(now)
+		case token == 0 && n.cfg.FirstTokens == TokensForTests:
+			j.command = jumpTo(testSeconds)
 		}
 	})
 	if j.command == nil {

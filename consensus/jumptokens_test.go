@@ -25,7 +25,7 @@ func TestNewClusterBeginsAtTheClock(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var last uint64
 		for _, voters := range []int{1, 1, 3, 3} {
-			c := newCluster(t, voters, 0, func(cfg *Config) { cfg.TokensFromOne = false })
+			c := newCluster(t, voters, 0, func(cfg *Config) { cfg.FirstTokens = TokensFromClock })
 			lead, l := c.leader()
 			token := mustPropose(t, l, "a")
 			time.Sleep(time.Millisecond)

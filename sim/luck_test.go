@@ -25,6 +25,6 @@ func TestLuckKeepsJumpsApart(t *testing.T) {
 	}, func(cfg *ClusterConfig) {
 		// Jumps meet most often below cluster version 5, while the counter is far behind the clock.
 		cfg.Voters, cfg.Forwarders, cfg.Disasters, cfg.Old = 1, 0, true, true
-		cfg.Consensus = func(cfg *consensus.Config) { cfg.TokensFromOne = true }
+		cfg.Consensus = func(cfg *consensus.Config) { cfg.FirstTokens = consensus.TokensFromOne }
 	})
 }

@@ -251,7 +251,6 @@ func (d *Daemon) openAgent() error {
 	cfg.Bootstrap.SilentTargets = d.pool.SilentTargets
 	cfg.Consensus.HeartbeatTimeout = options.HeartbeatsMissed * d.opt.HeartbeatInterval
 	cfg.Consensus.ElectionTimeout = d.opt.ElectionTimeout
-	cfg.Consensus.TokensFromOne = d.opt.Dev || d.opt.Demo
 	// Use the longest leader lease that Raft allows. It says how long a deposed leader may go on
 	// answering from its old state, and no such answer extends or releases a hold (design section 7). A
 	// shorter one would only cause needless elections on a busy host.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent"
 	"github.com/raftlock/raftlock/agent/faults"
+	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/internal/sleep"
 )
 
@@ -23,13 +24,17 @@ const (
 	testApplyTimeout = time.Hour
 )
 
-// adaptToDev changes the agent's configuration for --dev and --test. Raft keeps its usual timers:
+// adaptToDev changes the agent's configuration for --dev, --test and the demo. Raft keeps its usual timers:
 // short ones would cost CPU time, and would not suit a machine that stalls.
 func (d *Daemon) adaptToDev(cfg *agent.Config) {
 	if d.opt.Dev {
 		cfg.Bootstrap.Still = devStill
 	}
+	if d.opt.Dev || d.opt.Demo {
+		cfg.Consensus.FirstTokens = consensus.TokensFromOne
+	}
 	if d.opt.Test {
+		cfg.Consensus.FirstTokens = consensus.TokensForTests
 		d.cuttable = &faults.Network{Network: cfg.Self}
 		cfg.Self, cfg.Consensus.ApplyTimeout = d.cuttable, testApplyTimeout
 	}

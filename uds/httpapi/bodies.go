@@ -90,7 +90,7 @@ func (b *acquireBody) terms() *api.Terms {
 // holdBody is the body of a renewal or a release.
 type holdBody struct {
 	Key     string    `json:"key"`
-	Version *whole    `json:"version"`
+	Version *token    `json:"version"`
 	Owner   string    `json:"owner"`
 	TTL     *duration `json:"ttl"`
 }
@@ -99,7 +99,7 @@ func (b *holdBody) validate() error {
 	return cmp.Or(
 		name("key", b.Key),
 		optionalName("owner", b.Owner),
-		b.Version.within("version", 1, versionLimit-1, "give the positive integer that acquire returned"),
+		(*whole)(b.Version).within("version", 1, versionLimit-1, "give the positive integer that acquire returned"),
 		b.TTL.within("ttl", ttlMin, ttlMax),
 	)
 }
@@ -182,8 +182,7 @@ func (d *duration) nanos() *uint64 {
 	return new(uint64(*d))
 }
 
-// whole is a whole number in the forms that programs write: 7, "7" or 7.0. A number with an exponent
-// is refused, because its last digits may have been rounded away.
+// whole is a whole number in the forms that programs write: 7, "7" or 7.0.
 type whole int64
 
 var zeroFraction = regexp.MustCompile(`\.0+$`)
@@ -202,6 +201,18 @@ func (n *whole) within(field string, least, most whole, advice string) error {
 	if n != nil && (*n < least || *n > most) {
 		return invalid("%s: %d is out of range; %s", field, *n, advice)
 	}
+	return nil
+}
+
+// token is a fencing token, as a number or a string.
+type token whole
+
+func (t *token) UnmarshalJSON(value []byte) error {
+	parsed, err := typed.Token(strings.Trim(string(value), `"`))
+	if err != nil {
+		return fmt.Errorf("%w. It may be sent as a string", err)
+	}
+	*t = token(min(parsed, math.MaxInt64))
 	return nil
 }
 

@@ -77,6 +77,7 @@ func TestBadBodies(t *testing.T) {
 		{"version empty", "release", `{"key":"k","owner":"o","version":""}`, 400, "version: "},
 		{"version too large", "renew", `{"key":"k","owner":"o","version":9007199254740992}`, 400, "version: "},
 		{"version with an exponent", "renew", `{"key":"k","owner":"o","version":1e3}`, 400, "version: "},
+		{"rounded version", "release", `{"key":"k","version":3.7737085733437e+15}`, 400, `version: "3.7737085733437e+15" has an exponent, so digits were probably lost`},
 		{"metadata a text", "acquire", `{` + good + `,"metadata":"x"}`, 400, "metadata: "},
 		{"metadata of numbers", "acquire", `{` + good + `,"metadata":{"a":1}}`, 400, `metadata "a": must be a string`},
 		{"metadata twice", "acquire", `{` + good + `,"metadata":{"a":"1","a":"2"}}`, 400, "appears twice"},

@@ -71,7 +71,7 @@ func newVoter(t testing.TB) *voter {
 	v.logger = slog.New(slog.DiscardHandler)
 	disk := rafttest.NewDisk()
 	v.cfg = consensus.DefaultConfig()
-	v.cfg.TokensFromOne = true
+	v.cfg.FirstTokens = consensus.TokensFromOne
 	v.cfg.ServerID, v.cfg.Address, v.cfg.ClusterID = "s", "s:1", "c"
 	v.cfg.Logs, v.cfg.Stable, v.cfg.Snapshots = disk, disk, raft.NewInmemSnapshotStore()
 	v.cfg.Asker, v.cfg.Changes = struct{ consensus.Asker }{}, v.changes

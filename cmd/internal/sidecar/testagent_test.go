@@ -93,6 +93,26 @@ func isGone(t *testing.T, dir string) {
 	}
 }
 
+// Clusters that are founded today begin above 3 * 10^15. No fault makes the tokens jump there.
+func TestEachTestAgentBeginsAtTheSameLongToken(t *testing.T) {
+	dir, err := os.MkdirTemp("", "rl") // a socket's path must be short
+	mustWork(t, err)
+	for range 2 {
+		a := startTestAgent(t, testAgentCommand(nil, "--dev-dir", dir))
+		for i, do := range []string{"disconnect", "reset", "expire"} {
+			lock := a.grants(do)
+			token, err := lock.Token()
+			if want := uint64(1_000_000_001_671_169 + i); token != want || err != nil {
+				t.Errorf("the token before %s is %d (%v), want %d", do, token, err, want)
+			}
+			mustWork(t, lock.Unlock(t.Context()))
+			a.answer(`{"do":"` + do + `"}`)
+			a.answer(`{"do":"reconnect"}`)
+		}
+		a.stop()
+	}
+}
+
 func TestBadFaultCommandsChangeNothing(t *testing.T) {
 	a := startTestAgent(t, testAgentCommand(nil))
 	lock := a.grants("a")
