@@ -23,6 +23,7 @@ func TestEveryKindIsApplied(t *testing.T) {
 		"establish": `cluster_id: "c"`, "jump_tokens": "", "raise_tokens": "", "set_version": "", "set_voters": "voters: 3", "tick": "",
 		"revoke": `lock: "l"`, "reclaim": `lock: "l" how: HOW_ASK`, "elapse": elapse, "elapse_changed": "changes: 1 elapse {" + elapse + "}",
 		"plain_acquire": acquire, "plain_take": "acquire {" + acquire + "}", "long_plain_take": "acquire {" + acquire + "}",
+		"plain_try":       `acquire_id: "0123456789abcdef" acquire {` + acquire + "}",
 		"sole_plain_take": `acquire_id: "0123456789abcdef" acquire {` + acquire + "}",
 		"plain_renew":     plain + "ttl_nanos: 1000000000", "plain_release": plain, "plain_exit": plain, "plain_cancel": plain + `request_id: "r"`,
 		"open": secret + agent + `ttl_nanos: 1000000000 identity: "u"`, "resume": secret + agent, "set_ttl": "ttl_nanos: 1000000000",

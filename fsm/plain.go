@@ -13,10 +13,10 @@ import (
 //     repeat has that acquire's id. Any other acquire of the owner is refused, and changes nothing.
 //   - Before version 5, all acquires of an owner share the session. It has one hold or several
 //     waits, and one grant satisfies them all.
-//   - The agent gives each wait a request id of its own. A hold lists the ids of the requests that
-//     it satisfied. A cancel (the caller hung up before the answer) removes its id, and removing
-//     the last id releases the hold. A hold becomes *uncancellable* once a caller may be relying
-//     on it: after it was returned to a request without an id, or renewed by its token.
+//   - The agent gives each wait a request id of its own, and from version 6 most tries. A hold lists
+//     the ids of the requests that it satisfied. A cancel (the caller got no answer) removes its id,
+//     and removing the last id releases the hold. A hold becomes *uncancellable* once a caller may be
+//     relying on it: after it was returned to a request without an id, or renewed by its token.
 //   - A plain session's TTL never decreases. Requests can be applied out of order, and a shorter
 //     TTL must not cut a deadline that was given out.
 
@@ -25,7 +25,7 @@ import (
 type acquireID = [command.AcquireIDBytes]byte
 
 func acquireIDOf(c *command.Command) (id acquireID) {
-	copy(id[:], c.GetSolePlainTake().GetAcquireId())
+	copy(id[:], command.SoleTakeOf(c).GetAcquireId())
 	return id
 }
 
@@ -72,7 +72,7 @@ func (s *State) HasSoleAcquire(id ID) bool {
 
 // plainAcquire takes the lock for an owner, or joins its queue. ex is nil for an
 // ordinary exclusive lock.
-func (s *State) plainAcquire(p *command.PlainAcquire, ex *extras, id acquireID) *command.Result {
+func (s *State) plainAcquire(p *command.PlainAcquire, ex *extras, id acquireID, mayWait bool) *command.Result {
 	sess := s.session(PlainID(p.Owner, p.Lock))
 	if sess != nil && sess.plain == nil {
 		if !s.evict(sess) {
@@ -94,7 +94,7 @@ func (s *State) plainAcquire(p *command.PlainAcquire, ex *extras, id acquireID) 
 	fits, now := s.placeForNew(l, &request{lock: p.Lock, priority: p.Priority, ex: ex})
 	// An owner that is already waiting must queue again: one grant will satisfy all its requests.
 	now = now && (sess == nil || sess.waits == 0)
-	if !now && p.RequestId == "" {
+	if !now && !mayWait {
 		return s.refuseHeld(command.Code_CODE_HELD, p.Lock)
 	}
 	if sess != nil {

@@ -281,6 +281,9 @@ func somePlain(d draw, s *State, lock string, token uint64) *command.Command {
 		if d(3) == 0 {
 			take.Terms = someTerms(d)
 		}
+		if d(3) == 0 {
+			return &command.Command{Kind: &command.Command_PlainTry{PlainTry: take}}
+		}
 		return &command.Command{Kind: &command.Command_SolePlainTake{SolePlainTake: take}}
 	}
 	if d(3) == 0 {

@@ -32,7 +32,7 @@ func (v *View) Reborn(clusterID string, unixSeconds uint64, known Known, voters 
 	h.renewAll()
 	h.version = max(h.version, 2)
 	if max(h.version, known.Version) >= command.VersionSafeDefaults {
-		h.version, h.leadSeconds = max(h.version, command.VersionSafeDefaults), lead
+		h.version, h.leadSeconds = max(h.version, min(known.Version, command.VersionNewest)), lead
 	}
 	if h.voters == 0 {
 		h.voters = voters

@@ -205,6 +205,7 @@ func TestRebornKeepsItsLead(t *testing.T) {
 		"another's lead is known":     {version: 5, want: 5, now: monday, known: Known{LeadSeconds: 100 * day}, leadDays: 193, aheadBy: 187},
 		"an old backup":               {version: 4, want: 4, now: monday, known: Known{Version: 4}, aheadBy: 87},
 		"an old backup, new agents":   {version: 4, want: 5, now: monday, known: Known{Version: 5}, leadDays: 93, aheadBy: 87},
+		"a backup before version 6":   {version: 5, want: 6, now: monday, known: Known{Version: 6}, leadDays: 93, aheadBy: 87},
 		"the counter is a year ahead": {version: 5, want: 5, now: monday, token: (monday + 365*day) << 21, leadDays: 93, aheadBy: 452},
 		"the clock shows 1970":        {version: 5, want: 5, token: monday << 21, leadDays: 12, aheadBy: monday/day + 6},
 		"the longest lead":            {version: 5, want: 5, now: monday, known: Known{LeadSeconds: 1 << 63}, leadDays: 12427, aheadBy: 12563},

@@ -126,8 +126,8 @@ func (s *State) carryOut(term uint64, c *command.Command) *command.Result {
 	case *command.Command_Tick:
 		s.ticks++
 		return ok()
-	case *command.Command_PlainAcquire, *command.Command_PlainTake, *command.Command_LongPlainTake, *command.Command_SolePlainTake:
-		return s.plainAcquire(command.PlainAcquireOf(c), extrasOf(command.TermsOf(c)), acquireIDOf(c))
+	case *command.Command_PlainAcquire, *command.Command_PlainTake, *command.Command_LongPlainTake, *command.Command_SolePlainTake, *command.Command_PlainTry:
+		return s.plainAcquire(command.PlainAcquireOf(c), extrasOf(command.TermsOf(c)), acquireIDOf(c), command.PlainMayWait(c))
 	case *command.Command_PlainRenew:
 		return s.plainRenew(k.PlainRenew)
 	case *command.Command_PlainRelease:

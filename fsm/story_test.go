@@ -467,6 +467,9 @@ func (y *story) parse(f []string) *command.Command {
 	case "sole-take":
 		id := sessionID(opt["acquire"])
 		c.Kind = &command.Command_SolePlainTake{SolePlainTake: &command.SolePlainTake{Acquire: plainAcquire(), Terms: terms(), AcquireId: id[:]}}
+	case "plain-try":
+		id := sessionID(opt["acquire"])
+		c.Kind = &command.Command_PlainTry{PlainTry: &command.SolePlainTake{Acquire: plainAcquire(), Terms: terms(), AcquireId: id[:]}}
 	case "plain-renew":
 		c.Kind = &command.Command_PlainRenew{PlainRenew: &command.PlainRenew{
 			Owner: a[0], Lock: a[1], Token: num(a[2]), TtlNanos: nanos(or(opt["ttl"], "10s")),

@@ -24,7 +24,7 @@ func TestLuckKeepsJumpsApart(t *testing.T) {
 		}
 	}, func(cfg *ClusterConfig) {
 		// Jumps meet most often below cluster version 5, while the counter is far behind the clock.
-		cfg.Voters, cfg.Forwarders, cfg.Disasters, cfg.Old = 1, 0, true, true
+		cfg.Voters, cfg.Forwarders, cfg.Disasters, cfg.Old = 1, 0, true, 4
 		cfg.Consensus = func(cfg *consensus.Config) { cfg.FirstTokens = consensus.TokensFromOne }
 	})
 }

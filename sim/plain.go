@@ -164,7 +164,7 @@ func (s *Schedule) plainAcquire(ctx context.Context, m *Member, ask *command.Pla
 	if now := m.Host.Clock()(); h.extend(reply.Sent, r) && h.v-now < time.Duration(r.TtlNanos)/8 {
 		s.c.W.Fail("plain %s was told at %v that it holds %s until %v", ask.Owner, now, ask.Lock, h.v)
 	}
-	if terms.GetMode() != command.Mode_MODE_SHARED && !s.c.cfg.Old {
+	if terms.GetMode() != command.Mode_MODE_SHARED && (s.c.cfg.Old == 0 || s.c.cfg.Old >= command.VersionSafeDefaults) {
 		first, again := s.plainGrants.LoadOrStore(plainGrant{h.owner, h.lock, h.token}, ask.RequestId)
 		if again && (first != ask.RequestId || first == "") {
 			s.c.W.Fail("two acquires of plain %s, with the request ids %q and %q, hold %s with token %d", h.owner, first, ask.RequestId, h.lock, h.token)

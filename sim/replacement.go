@@ -35,7 +35,7 @@ func ReplacementConfig(w *World) ClusterConfig {
 	cfg, rng := ScheduleConfig(), w.Rand("cluster")
 	cfg.Voters, cfg.Forwarders, cfg.Candidates = one(rng, []int{3, 3, 5}), 1, 4
 	cfg.ReplaceAfter = 5*time.Second + time.Duration(rng.Int64N(int64(30*time.Second)))
-	cfg.Zones, cfg.Old = one(rng, []int{0, 3}), rng.IntN(3) == 0
+	cfg.Zones, cfg.Old = one(rng, []int{0, 3}), one(rng, []uint32{4, 5, 0, 0, 0, 0})
 	return cfg
 }
 
@@ -288,7 +288,7 @@ func (x *strike) setVoters() {
 // voters and standbys, and nothing changes any more.
 func (s *Schedule) finish() {
 	c := s.c
-	if c.cfg.Old {
+	if c.cfg.Old != 0 {
 		c.Wait(time.Minute, "leader that can finish the upgrade", c.finishUpgrade)
 		time.Sleep(10 * time.Second)
 		if version := c.version(); version != command.VersionNewest {

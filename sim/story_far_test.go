@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm/command"
 )
 
 // farTrip is the round trip between any two hosts in these stories.
@@ -87,7 +89,7 @@ func TestStoryFarAcquires(t *testing.T) {
 
 // The same for a plain acquire, which enters the log as another kind before cluster version 5.
 func TestStoryFarPlainAcquires(t *testing.T) {
-	for name, old := range map[string]bool{"previous version": true, "newest version": false} {
+	for name, old := range map[string]uint32{"version 4": 4, "newest version": 0} {
 		t.Run(name, func(t *testing.T) {
 			story(t, func(c *Cluster) {
 				median := c.farMedian(func(m *Member, name string) func() func() {
@@ -105,7 +107,7 @@ func TestStoryFarPlainAcquires(t *testing.T) {
 						}
 					}
 				})
-				if version := c.version(); median > 2*farTrip+farTrip/3 || old != (version == versionOld) {
+				if version := c.version(); median > 2*farTrip+farTrip/3 || version != cmp.Or(old, command.VersionNewest) {
 					c.Fatal("at version %d, an acquire takes %v", version, median)
 				}
 			}, func(cfg *ClusterConfig) { cfg.Old = old })

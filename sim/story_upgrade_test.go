@@ -59,14 +59,14 @@ func TestStoryRollingUpgrade(t *testing.T) {
 			next <- r.GetLock().GetToken()
 		}()
 		for _, m := range c.Voters {
-			if accepted := c.finishUpgrade(); accepted != (command.VersionNewest == versionOld) {
-				c.Fatal("%s has the older program, and finish-upgrade is accepted: %t", m.Host, accepted)
+			if c.finishUpgrade() {
+				c.Fatal("%s has the older program, and finish-upgrade is accepted", m.Host)
 			}
 			c.must("unlock", c.share(b, "x").Unlock(context.Background()))
 			m.Upgrade()
 			c.WaitLeader(time.Minute)
 			time.Sleep(5 * time.Second)
-			if version := c.version(); version != versionOld {
+			if version := c.version(); version != c.cfg.Old {
 				c.Fatal("the cluster has version %d before the upgrade is finished", version)
 			}
 			if again, err := acquire("o", 0); again.GetLock().GetToken() != held.Lock.Token {
@@ -87,5 +87,5 @@ func TestStoryRollingUpgrade(t *testing.T) {
 		if token := <-next; token <= held.Lock.Token {
 			c.Fatal("the older wait got token %d after %d", token, held.Lock.Token)
 		}
-	}, func(cfg *ClusterConfig) { cfg.Old = true })
+	}, func(cfg *ClusterConfig) { cfg.Old = 4 })
 }

@@ -7,9 +7,6 @@ import (
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// versionOld is the highest cluster version that the older program, the previous release, knows.
-const versionOld = 4
-
 // Upgrade restarts the member's agent with the newest program.
 func (m *Member) Upgrade() {
 	m.old.Store(false)
@@ -18,10 +15,10 @@ func (m *Member) Upgrade() {
 
 // network returns the network for the agent of the host's current incarnation.
 func (m *Member) network() link.Network {
-	if !m.c.cfg.Old {
+	if m.c.cfg.Old == 0 {
 		return m.Host.Network()
 	}
-	return upgraded{m.Host.Network(), m.old.Load()}
+	return upgraded{m.Host.Network(), m.c.cfg.Old, m.old.Load()}
 }
 
 // upgraded is the network of an agent whose data directory was used by an older program
@@ -29,15 +26,16 @@ func (m *Member) network() link.Network {
 // is different.
 type upgraded struct {
 	link.Network
-	old bool
+	version uint32
+	old     bool
 }
 
 func (n upgraded) Dial(ctx context.Context, addr string, hello *linkpb.Hello) (link.UpConn, *linkpb.Welcome, error) {
 	hello = clone(hello)
 	if hello.Server != nil {
-		hello.Server.VersionFirst = versionOld
+		hello.Server.VersionFirst = n.version
 		if n.old {
-			hello.Server.Version = versionOld
+			hello.Server.Version = n.version
 		}
 	}
 	return n.Network.Dial(ctx, addr, hello)

@@ -11,13 +11,21 @@ func AcquireOf(c *Command) *Acquire {
 // PlainAcquireOf returns the PlainAcquire message of a plain request for a lock, and nil for any
 // other command.
 func PlainAcquireOf(c *Command) *PlainAcquire {
-	return cmp.Or(c.GetPlainAcquire(), c.GetPlainTake().GetAcquire(), c.GetLongPlainTake().GetAcquire(), c.GetSolePlainTake().GetAcquire())
+	return cmp.Or(c.GetPlainAcquire(), c.GetPlainTake().GetAcquire(), c.GetLongPlainTake().GetAcquire(), SoleTakeOf(c).GetAcquire())
+}
+
+// SoleTakeOf returns the message of a plain request for a lock that has an acquire id, and nil for any other command.
+func SoleTakeOf(c *Command) *SolePlainTake { return cmp.Or(c.GetSolePlainTake(), c.GetPlainTry()) }
+
+// PlainMayWait reports whether c is a plain request that joins the queue of a held lock.
+func PlainMayWait(c *Command) bool {
+	return PlainAcquireOf(c).GetRequestId() != "" && c.GetPlainTry() == nil
 }
 
 // TermsOf returns the terms of a request for a lock, or nil if it has none.
 func TermsOf(c *Command) *Terms {
 	return cmp.Or(c.GetTake().GetTerms(), c.GetLongTake().GetTerms(), c.GetPlainTake().GetTerms(), c.GetLongPlainTake().GetTerms(),
-		c.GetSolePlainTake().GetTerms())
+		SoleTakeOf(c).GetTerms())
 }
 
 // SetTake makes c a session's request with these terms. It chooses the oldest kind that allows them.

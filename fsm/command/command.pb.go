@@ -657,6 +657,7 @@ type Command struct {
 	//	*Command_SolePlainTake
 	//	*Command_RaiseTokens
 	//	*Command_PlainExit
+	//	*Command_PlainTry
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1049,6 +1050,15 @@ func (x *Command) GetPlainExit() *PlainRelease {
 	return nil
 }
 
+func (x *Command) GetPlainTry() *SolePlainTake {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PlainTry); ok {
+			return x.PlainTry
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1197,6 +1207,12 @@ type Command_PlainExit struct {
 	PlainExit *PlainRelease `protobuf:"bytes,61,opt,name=plain_exit,json=plainExit,proto3,oneof"`
 }
 
+type Command_PlainTry struct {
+	// As sole_plain_take, also when repeated, but it never waits. Its request_id only lets a PlainCancel
+	// end the hold. It needs cluster version 6.
+	PlainTry *SolePlainTake `protobuf:"bytes,62,opt,name=plain_try,json=plainTry,proto3,oneof"`
+}
+
 func (*Command_Establish) isCommand_Kind() {}
 
 func (*Command_Open) isCommand_Kind() {}
@@ -1266,6 +1282,8 @@ func (*Command_SolePlainTake) isCommand_Kind() {}
 func (*Command_RaiseTokens) isCommand_Kind() {}
 
 func (*Command_PlainExit) isCommand_Kind() {}
+
+func (*Command_PlainTry) isCommand_Kind() {}
 
 // Establish is the first command of each leadership. The first one of a cluster gives the state its
 // cluster id; a later one with another id has no effect and is answered WRONG_CLUSTER.
@@ -2338,7 +2356,7 @@ type PlainAcquire struct {
 	Lock     string                 `protobuf:"bytes,2,opt,name=lock,proto3" json:"lock,omitempty"`
 	TtlNanos uint64                 `protobuf:"varint,3,opt,name=ttl_nanos,json=ttlNanos,proto3" json:"ttl_nanos,omitempty"`
 	// With a request id, the request waits in the queue, and repeating it keeps the wait alive.
-	// Without one, it does not wait.
+	// Without one, or in a plain_try, it does not wait.
 	RequestId     string  `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	Priority      int32   `protobuf:"varint,5,opt,name=priority,proto3" json:"priority,omitempty"`
 	Metadata      []*Pair `protobuf:"bytes,6,rep,name=metadata,proto3" json:"metadata,omitempty"`
@@ -3921,7 +3939,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
 	"\n" +
 	"wall_nanos\x18\x03 \x01(\x03R\twallNanos\x128\n" +
-	"\bcommands\x18\x04 \x03(\v2\x1c.raftlock.command.v1.CommandR\bcommands\"\x9e\x12\n" +
+	"\bcommands\x18\x04 \x03(\v2\x1c.raftlock.command.v1.CommandR\bcommands\"\xe1\x12\n" +
 	"\aCommand\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x1e\n" +
 	"\n" +
@@ -3971,7 +3989,8 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x0fsole_plain_take\x18< \x01(\v2\".raftlock.command.v1.SolePlainTakeH\x00R\rsolePlainTake\x12E\n" +
 	"\fraise_tokens\x180 \x01(\v2 .raftlock.command.v1.RaiseTokensH\x00R\vraiseTokens\x12B\n" +
 	"\n" +
-	"plain_exit\x18= \x01(\v2!.raftlock.command.v1.PlainReleaseH\x00R\tplainExitB\x06\n" +
+	"plain_exit\x18= \x01(\v2!.raftlock.command.v1.PlainReleaseH\x00R\tplainExit\x12A\n" +
+	"\tplain_try\x18> \x01(\v2\".raftlock.command.v1.SolePlainTakeH\x00R\bplainTryB\x06\n" +
 	"\x04kind\"G\n" +
 	"\tEstablish\x12\x1d\n" +
 	"\n" +
@@ -4340,43 +4359,44 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	38, // 33: raftlock.command.v1.Command.sole_plain_take:type_name -> raftlock.command.v1.SolePlainTake
 	32, // 34: raftlock.command.v1.Command.raise_tokens:type_name -> raftlock.command.v1.RaiseTokens
 	29, // 35: raftlock.command.v1.Command.plain_exit:type_name -> raftlock.command.v1.PlainRelease
-	10, // 36: raftlock.command.v1.Open.agent:type_name -> raftlock.command.v1.Agent
-	11, // 37: raftlock.command.v1.Open.process:type_name -> raftlock.command.v1.Process
-	10, // 38: raftlock.command.v1.Resume.agent:type_name -> raftlock.command.v1.Agent
-	11, // 39: raftlock.command.v1.Resume.process:type_name -> raftlock.command.v1.Process
-	15, // 40: raftlock.command.v1.Acquire.metadata:type_name -> raftlock.command.v1.Pair
-	0,  // 41: raftlock.command.v1.End.reason:type_name -> raftlock.command.v1.EndReason
-	20, // 42: raftlock.command.v1.Reconcile.named:type_name -> raftlock.command.v1.Belief
-	20, // 43: raftlock.command.v1.ReconcilePage.named:type_name -> raftlock.command.v1.Belief
-	11, // 44: raftlock.command.v1.Join.process:type_name -> raftlock.command.v1.Process
-	15, // 45: raftlock.command.v1.PlainAcquire.metadata:type_name -> raftlock.command.v1.Pair
-	1,  // 46: raftlock.command.v1.Terms.mode:type_name -> raftlock.command.v1.Mode
-	16, // 47: raftlock.command.v1.Take.acquire:type_name -> raftlock.command.v1.Acquire
-	35, // 48: raftlock.command.v1.Take.terms:type_name -> raftlock.command.v1.Terms
-	27, // 49: raftlock.command.v1.PlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
-	35, // 50: raftlock.command.v1.PlainTake.terms:type_name -> raftlock.command.v1.Terms
-	27, // 51: raftlock.command.v1.SolePlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
-	35, // 52: raftlock.command.v1.SolePlainTake.terms:type_name -> raftlock.command.v1.Terms
-	1,  // 53: raftlock.command.v1.Convert.mode:type_name -> raftlock.command.v1.Mode
-	15, // 54: raftlock.command.v1.Describe.metadata:type_name -> raftlock.command.v1.Pair
-	41, // 55: raftlock.command.v1.ElapseChanged.elapse:type_name -> raftlock.command.v1.Elapse
-	5,  // 56: raftlock.command.v1.Reclaim.how:type_name -> raftlock.command.v1.Reclaim.How
-	6,  // 57: raftlock.command.v1.Standing.state:type_name -> raftlock.command.v1.Standing.State
-	4,  // 58: raftlock.command.v1.Standing.gone:type_name -> raftlock.command.v1.Gone
-	1,  // 59: raftlock.command.v1.Standing.mode:type_name -> raftlock.command.v1.Mode
-	1,  // 60: raftlock.command.v1.Holder.mode:type_name -> raftlock.command.v1.Mode
-	2,  // 61: raftlock.command.v1.Result.code:type_name -> raftlock.command.v1.Code
-	46, // 62: raftlock.command.v1.Result.standings:type_name -> raftlock.command.v1.Standing
-	47, // 63: raftlock.command.v1.Result.holder:type_name -> raftlock.command.v1.Holder
-	49, // 64: raftlock.command.v1.Result.answered:type_name -> raftlock.command.v1.Answered
-	11, // 65: raftlock.command.v1.Result.processes:type_name -> raftlock.command.v1.Process
-	3,  // 66: raftlock.command.v1.Result.limit:type_name -> raftlock.command.v1.Limit
-	48, // 67: raftlock.command.v1.Answered.result:type_name -> raftlock.command.v1.Result
-	68, // [68:68] is the sub-list for method output_type
-	68, // [68:68] is the sub-list for method input_type
-	68, // [68:68] is the sub-list for extension type_name
-	68, // [68:68] is the sub-list for extension extendee
-	0,  // [0:68] is the sub-list for field type_name
+	38, // 36: raftlock.command.v1.Command.plain_try:type_name -> raftlock.command.v1.SolePlainTake
+	10, // 37: raftlock.command.v1.Open.agent:type_name -> raftlock.command.v1.Agent
+	11, // 38: raftlock.command.v1.Open.process:type_name -> raftlock.command.v1.Process
+	10, // 39: raftlock.command.v1.Resume.agent:type_name -> raftlock.command.v1.Agent
+	11, // 40: raftlock.command.v1.Resume.process:type_name -> raftlock.command.v1.Process
+	15, // 41: raftlock.command.v1.Acquire.metadata:type_name -> raftlock.command.v1.Pair
+	0,  // 42: raftlock.command.v1.End.reason:type_name -> raftlock.command.v1.EndReason
+	20, // 43: raftlock.command.v1.Reconcile.named:type_name -> raftlock.command.v1.Belief
+	20, // 44: raftlock.command.v1.ReconcilePage.named:type_name -> raftlock.command.v1.Belief
+	11, // 45: raftlock.command.v1.Join.process:type_name -> raftlock.command.v1.Process
+	15, // 46: raftlock.command.v1.PlainAcquire.metadata:type_name -> raftlock.command.v1.Pair
+	1,  // 47: raftlock.command.v1.Terms.mode:type_name -> raftlock.command.v1.Mode
+	16, // 48: raftlock.command.v1.Take.acquire:type_name -> raftlock.command.v1.Acquire
+	35, // 49: raftlock.command.v1.Take.terms:type_name -> raftlock.command.v1.Terms
+	27, // 50: raftlock.command.v1.PlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
+	35, // 51: raftlock.command.v1.PlainTake.terms:type_name -> raftlock.command.v1.Terms
+	27, // 52: raftlock.command.v1.SolePlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
+	35, // 53: raftlock.command.v1.SolePlainTake.terms:type_name -> raftlock.command.v1.Terms
+	1,  // 54: raftlock.command.v1.Convert.mode:type_name -> raftlock.command.v1.Mode
+	15, // 55: raftlock.command.v1.Describe.metadata:type_name -> raftlock.command.v1.Pair
+	41, // 56: raftlock.command.v1.ElapseChanged.elapse:type_name -> raftlock.command.v1.Elapse
+	5,  // 57: raftlock.command.v1.Reclaim.how:type_name -> raftlock.command.v1.Reclaim.How
+	6,  // 58: raftlock.command.v1.Standing.state:type_name -> raftlock.command.v1.Standing.State
+	4,  // 59: raftlock.command.v1.Standing.gone:type_name -> raftlock.command.v1.Gone
+	1,  // 60: raftlock.command.v1.Standing.mode:type_name -> raftlock.command.v1.Mode
+	1,  // 61: raftlock.command.v1.Holder.mode:type_name -> raftlock.command.v1.Mode
+	2,  // 62: raftlock.command.v1.Result.code:type_name -> raftlock.command.v1.Code
+	46, // 63: raftlock.command.v1.Result.standings:type_name -> raftlock.command.v1.Standing
+	47, // 64: raftlock.command.v1.Result.holder:type_name -> raftlock.command.v1.Holder
+	49, // 65: raftlock.command.v1.Result.answered:type_name -> raftlock.command.v1.Answered
+	11, // 66: raftlock.command.v1.Result.processes:type_name -> raftlock.command.v1.Process
+	3,  // 67: raftlock.command.v1.Result.limit:type_name -> raftlock.command.v1.Limit
+	48, // 68: raftlock.command.v1.Answered.result:type_name -> raftlock.command.v1.Result
+	69, // [69:69] is the sub-list for method output_type
+	69, // [69:69] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_fsm_command_command_proto_init() }
@@ -4420,6 +4440,7 @@ func file_fsm_command_command_proto_init() {
 		(*Command_SolePlainTake)(nil),
 		(*Command_RaiseTokens)(nil),
 		(*Command_PlainExit)(nil),
+		(*Command_PlainTry)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

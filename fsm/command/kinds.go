@@ -79,6 +79,7 @@ var kinds = map[reflect.Type]Kind{
 	of[*Command_PlainTake]():     {Version: 2, From: FromTenant, About: AboutPlain, Overlaps: true},
 	of[*Command_LongPlainTake](): {Version: VersionLongMinimum, From: FromTenant, About: AboutPlain, Overlaps: true},
 	of[*Command_SolePlainTake](): {Version: VersionSafeDefaults, From: FromTenant, About: AboutPlain, Overlaps: true},
+	of[*Command_PlainTry]():      {Version: VersionPlainTry, From: FromTenant, About: AboutPlain, Overlaps: true},
 	of[*Command_PlainRenew]():    {Version: 1, From: FromTenant, About: AboutPlain, Overlaps: true},
 	of[*Command_PlainRelease]():  {Version: 1, From: FromTenant, About: AboutPlain, Vital: true},
 	of[*Command_PlainExit]():     {Version: VersionSafeDefaults, From: FromTenant, About: AboutPlain, Vital: true},

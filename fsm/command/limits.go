@@ -12,7 +12,7 @@ const (
 	VersionFirst = 1
 	// VersionNewest is the highest cluster version that this program knows: it can apply
 	// every kind of command that this version allows.
-	VersionNewest = 5
+	VersionNewest = 6
 	// VersionTicks is the first cluster version that has Tick.
 	VersionTicks = 3
 	// VersionLongMinimum is the first cluster version in which a minimum time can be changed, or be
@@ -25,6 +25,8 @@ const (
 	// VersionSafeDefaults is the first version in which a plain owner has one acquire at a time, the
 	// smallest number of permits limits a lock's holders, and tokens follow the clock.
 	VersionSafeDefaults = 5
+	// VersionPlainTry is the first version in which a plain try can be cancelled.
+	VersionPlainTry = 6
 
 	// EntryCommandsMax and EntryBytesMax limit one log entry. The state machine skips a larger
 	// entry.

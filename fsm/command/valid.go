@@ -138,8 +138,8 @@ func validFields(c *Command) string {
 		return validPlainAcquire(k.PlainAcquire)
 	case *Command_PlainTake, *Command_LongPlainTake:
 		return first(validPlainAcquire(PlainAcquireOf(c)), validTerms(c))
-	case *Command_SolePlainTake:
-		return first(validPlainAcquire(PlainAcquireOf(c)), validTerms(c), validAcquireID(k.SolePlainTake.GetAcquireId()))
+	case *Command_SolePlainTake, *Command_PlainTry:
+		return first(validPlainAcquire(PlainAcquireOf(c)), validTerms(c), validAcquireID(SoleTakeOf(c).GetAcquireId()))
 	case *Command_PlainRenew:
 		return validTTL(k.PlainRenew.GetTtlNanos())
 	case *Command_PlainCancel:

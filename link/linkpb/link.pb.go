@@ -1856,7 +1856,10 @@ type Propose struct {
 	// For such a release: since proves nothing, so it must be refused unless the token is enough.
 	Unsure bool `protobuf:"varint,8,opt,name=unsure,proto3" json:"unsure,omitempty"`
 	// For a plain release: the holder's process has exited. From cluster version 5, the leader logs the command as plain_exit.
-	Exited        bool `protobuf:"varint,9,opt,name=exited,proto3" json:"exited,omitempty"`
+	Exited bool `protobuf:"varint,9,opt,name=exited,proto3" json:"exited,omitempty"`
+	// For a plain acquire that does not wait: the request id by which the agent can cancel it. From cluster version 6,
+	// the leader logs the command as plain_try.
+	TryName       string `protobuf:"bytes,10,opt,name=try_name,json=tryName,proto3" json:"try_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1952,6 +1955,13 @@ func (x *Propose) GetExited() bool {
 		return x.Exited
 	}
 	return false
+}
+
+func (x *Propose) GetTryName() string {
+	if x != nil {
+		return x.TryName
+	}
+	return ""
 }
 
 // Trace is a W3C trace context.
@@ -6559,7 +6569,7 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"\x0eentries_digest\x18\x05 \x01(\tR\rentriesDigestJ\x04\b\x03\x10\x04R\aproblem\"_\n" +
 	"\rTenantProblem\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12.\n" +
-	"\afinding\x18\x04 \x01(\v2\x14.raftlock.v1.FindingR\afindingJ\x04\b\x02\x10\x03J\x04\b\x03\x10\x04\"\xa5\x02\n" +
+	"\afinding\x18\x04 \x01(\v2\x14.raftlock.v1.FindingR\afindingJ\x04\b\x02\x10\x03J\x04\b\x03\x10\x04\"\xc0\x02\n" +
 	"\aPropose\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.raftlock.command.v1.CommandR\acommand\x12-\n" +
@@ -6570,7 +6580,9 @@ const file_link_linkpb_link_proto_rawDesc = "" +
 	"acquire_id\x18\x06 \x01(\fR\tacquireId\x12\x19\n" +
 	"\bby_token\x18\a \x01(\bR\abyToken\x12\x16\n" +
 	"\x06unsure\x18\b \x01(\bR\x06unsure\x12\x16\n" +
-	"\x06exited\x18\t \x01(\bR\x06exitedB\b\n" +
+	"\x06exited\x18\t \x01(\bR\x06exited\x12\x19\n" +
+	"\btry_name\x18\n" +
+	" \x01(\tR\atryNameB\b\n" +
 	"\x06_since\"I\n" +
 	"\x05Trace\x12 \n" +
 	"\vtraceparent\x18\x01 \x01(\tR\vtraceparent\x12\x1e\n" +

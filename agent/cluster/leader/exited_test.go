@@ -14,7 +14,7 @@ func TestExitIsLoggedOnlyFromVersion5(t *testing.T) {
 	for version := uint32(1); version <= command.VersionNewest; version++ {
 		for _, exited := range []bool{false, true} {
 			sent := &linkpb.Propose{Command: &command.Command{Kind: &command.Command_PlainRelease{PlainRelease: release}}, Exited: exited}
-			p := prepareFallback(consensus.Proposal{Command: identified(sent)}, sent.Command)
+			p := prepareFallback(consensus.Proposal{Command: identified(sent, command.VersionNewest)}, sent)
 			p.Prepare(version)
 			want := exited && version >= command.VersionSafeDefaults
 			if (p.Command.GetPlainExit() != nil) != want || command.PlainReleaseOf(p.Command) != release || sent.Command.GetPlainRelease() != release {

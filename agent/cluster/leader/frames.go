@@ -111,7 +111,8 @@ func (l *Leader) gatherBeats() {
 // proposeFor queues a command. If the command is refused, the answer goes out at once.
 // It returns false if the link must end.
 func (d *downlink) proposeFor(p *linkpb.Propose) bool {
-	c := identified(p)
+	dropUnknown(p.Command.ProtoReflect())
+	c := identified(p, command.VersionNewest)
 	if c == nil {
 		return false
 	}
@@ -130,7 +131,6 @@ func (d *downlink) proposeFor(p *linkpb.Propose) bool {
 		}}))
 		return true
 	}
-	dropUnknown(p.Command.ProtoReflect()) // c has the same parts
 	if r := d.filter.Check(c); r != nil {
 		d.Send(proposedFrame(&linkpb.Proposed{Id: p.Id, Outcome: linkpb.Proposed_OUTCOME_APPLIED, Result: r}))
 		return true
@@ -144,8 +144,8 @@ func (d *downlink) proposeFor(p *linkpb.Propose) bool {
 	if !ok {
 		return false
 	}
-	if command.PlainAcquireOf(c) != nil || c.GetPlainExit() != nil {
-		proposal = prepareFallback(proposal, p.Command)
+	if c != p.Command {
+		proposal = prepareFallback(proposal, p)
 	}
 	t = d.leader.traceOf(p)
 	proposal.Span = t.span()
@@ -231,7 +231,7 @@ func (d *downlink) answer(sent *linkpb.Propose, c *command.Command, r *command.R
 			f.Confirmed = l.leases.Confirm(fsm.ID(c.Session), c.Attachment, d.hello.Incarnation)
 		}
 	}
-	if p := command.PlainAcquireOf(c); p != nil && (waits(r) || r.OwnerBusy && p.RequestId != "") {
+	if p := command.PlainAcquireOf(c); p != nil && (waits(r) || r.OwnerBusy && command.PlainMayWait(c)) {
 		d.notifyAbout(p)
 	}
 	if renewsPlain(c) || command.PlainReleaseOf(c) != nil {

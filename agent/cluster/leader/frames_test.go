@@ -61,7 +61,7 @@ func TestKindsFromLinks(t *testing.T) {
 	fromAgents := map[string]bool{
 		"open": true, "resume": true, "set_ttl": true, "acquire": true, "release": true, "cancel": true, "end": true,
 		"reconcile": true, "reconcile_page": true, "acknowledge": true, "join": true, "leave": true,
-		"plain_acquire": true, "plain_renew": true, "plain_release": true, "plain_exit": true, "plain_cancel": true, "sole_plain_take": true,
+		"plain_acquire": true, "plain_renew": true, "plain_release": true, "plain_exit": true, "plain_cancel": true, "sole_plain_take": true, "plain_try": true,
 		"take": true, "plain_take": true, "convert": true, "describe": true, "long_take": true, "long_plain_take": true, "set_minimum": true,
 		"revoke": true, "set_voters": true, // administrators, on any host
 		"reclaim":   true, // also from users: each agent knows its own, and what they may do

@@ -1,39 +1,46 @@
 package leader
 
-// An owner has one acquire of a plain lock at a time (design section 6). From cluster version 5 the state
-// machine sees to that. This file gives it the acquire's id, and covers the time before that version.
+// Some plain requests are logged as another kind than their agent has sent (design section 6). An agent does not know the
+// cluster version, so it sends the oldest kind, and beside it what the newer ones need.
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
 
-// identified returns the command of a proposal. A plain acquire gets its id, and so the kind of version 5.
-// So does a release whose process has exited. Agents send both beside the command, because they do not know the cluster version.
-func identified(p *linkpb.Propose) *command.Command {
-	c := p.Command
-	if release := c.GetPlainRelease(); release != nil && p.Exited && command.Valid(c) == "" {
-		return &command.Command{Kind: &command.Command_PlainExit{PlainExit: release}}
-	}
-	acquire := command.PlainAcquireOf(c)
-	if acquire == nil || len(p.AcquireId) == 0 || command.Valid(c) != "" {
+// identified returns the command of a proposal at a cluster version. A plain acquire gets its id, a try also its name,
+// and a release says whether its process has exited. The result shares its parts with p.Command.
+func identified(p *linkpb.Propose, version uint32) *command.Command {
+	c, acquire := p.Command, command.PlainAcquireOf(p.Command)
+	hasID := acquire != nil && len(p.AcquireId) > 0
+	switch {
+	case !hasID && !p.Exited, version < command.VersionSafeDefaults, command.Valid(c) != "":
+		return c
+	case c.GetPlainRelease() != nil:
+		return &command.Command{Kind: &command.Command_PlainExit{PlainExit: c.GetPlainRelease()}}
+	case !hasID:
 		return c
 	}
-	return &command.Command{Kind: &command.Command_SolePlainTake{SolePlainTake: &command.SolePlainTake{
-		Acquire: acquire, Terms: command.TermsOf(c), AcquireId: p.AcquireId,
-	}}}
+	take := &command.SolePlainTake{Acquire: acquire, Terms: command.TermsOf(c), AcquireId: p.AcquireId}
+	if p.TryName == "" || version < command.VersionPlainTry {
+		return &command.Command{Kind: &command.Command_SolePlainTake{SolePlainTake: take}}
+	}
+	take.Acquire = proto.CloneOf(acquire)
+	take.Acquire.RequestId = p.TryName
+	return &command.Command{Kind: &command.Command_PlainTry{PlainTry: take}}
 }
 
-// prepareFallback returns a proposal that undoes identified below version 5. sent is the command as the agent
-// has sent it.
-func prepareFallback(p consensus.Proposal, sent *command.Command) consensus.Proposal {
-	c, withID := p.Command, p.Command.Kind
+// prepareFallback returns a proposal that changes to an older kind if the cluster version does not allow its own.
+func prepareFallback(p consensus.Proposal, sent *linkpb.Propose) consensus.Proposal {
+	c, newest, needed := p.Command, p.Command.Kind, command.KindVersion(p.Command)
 	p.Prepare = func(version uint32) {
-		c.Kind = withID
-		if version < command.VersionSafeDefaults {
-			c.Kind = sent.Kind
+		c.Kind = newest
+		if version < needed {
+			c.Kind = identified(sent, version).Kind
 		}
 	}
 	return p

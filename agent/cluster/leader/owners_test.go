@@ -99,3 +99,29 @@ func TestReleaseByToken(t *testing.T) {
 		}
 	}
 }
+
+// A replica of an older release must never find a kind in the log that it does not know.
+func TestTryIsLoggedAsTheVersionAllows(t *testing.T) {
+	for version, want := range map[uint32]command.Code{4: command.Code_CODE_NOT_WAITING, 5: command.Code_CODE_NOT_WAITING, 6: command.Code_CODE_OK} {
+		synctest.Test(t, func(t *testing.T) {
+			v := newVoter(t)
+			v.start()
+			defer v.stop()
+			v.apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: version}}})
+			a := v.host("a")
+			try := func(lock, name string) command.Code {
+				a.lastID++
+				a.up <- []*link.Up{{Frame: &linkpb.Up_Propose{Propose: &linkpb.Propose{Id: a.lastID, Command: a.plain(lock), AcquireId: []byte("0123456789abcdef"), TryName: name}}}}
+				return a.result(a.lastID).Code
+			}
+			a.ok(a.open(idOf("holder")).acquire("busy"))
+			if free, busy := try("x", "a.1"), try("busy", "a.2"); free != command.Code_CODE_OK || busy != command.Code_CODE_HELD {
+				t.Errorf("version %d: a free lock gives %v, and a held one %v", version, free, busy)
+			}
+			cancel := &command.PlainCancel{Owner: "o", Lock: "x", RequestId: "a.1"}
+			if r := v.apply(&command.Command{Kind: &command.Command_PlainCancel{PlainCancel: cancel}}); r.Code != want {
+				t.Errorf("version %d: the cancel gives %v, want %v", version, r.Code, want)
+			}
+		})
+	}
+}

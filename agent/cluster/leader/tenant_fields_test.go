@@ -23,7 +23,7 @@ var decisions = []struct{ why, fields string }{
 	{"a kind that guard/rights.go knows, or a part of one",
 		"Up: beat propose query; Propose: command; Query: get list sessions watch tenant; Take: acquire terms; PlainTake: acquire terms; SolePlainTake: acquire terms; Open: agent; Resume: agent;" +
 			"Command: open resume set_ttl acquire release cancel end reconcile acknowledge join leave revoke plain_acquire plain_renew plain_release plain_exit plain_cancel " +
-			"reconcile_page take plain_take convert reclaim describe long_take long_plain_take sole_plain_take set_minimum"},
+			"reconcile_page take plain_take convert reclaim describe long_take long_plain_take sole_plain_take plain_try set_minimum"},
 	{"must be within the tenant's prefixes",
 		"Acquire: lock; PlainAcquire: lock; PlainRenew: lock; PlainRelease: lock; PlainCancel: lock; Revoke: lock; Reclaim: lock; GetLock: lock; ListLocks: prefix"},
 	{"must name this sidecar", "Agent: name incarnation; Open: identity; PlainAcquire: identity; Revoke: by; Reclaim: by; ListSessions: agent"},
@@ -36,7 +36,7 @@ var decisions = []struct{ why, fields string }{
 			"Convert: hold token mode; Describe: hold token metadata; SetMinimum: hold token least_nanos"},
 	{"concerns only a lock within the prefixes, and counts as the tenant's memory",
 		"Acquire: try priority metadata; Pair: key value; Terms: mode permits least_nanos; PlainAcquire: owner ttl_nanos request_id priority metadata;" +
-			"SolePlainTake: acquire_id; PlainRenew: owner token ttl_nanos; PlainRelease: owner token; PlainCancel: owner request_id; Revoke: token now; Reclaim: holder token how reason until"},
+			"Propose: try_name; SolePlainTake: acquire_id; PlainRenew: owner token ttl_nanos; PlainRelease: owner token; PlainCancel: owner request_id; Revoke: token now; Reclaim: holder token how reason until"},
 	{"concerns only this link, and is paced",
 		"Beat: number except; Propose: id trace since again acquire_id by_token unsure exited; Trace: traceparent tracestate; Query: id stale upkeep; GetLock: people brief token owner; WatchLocks: after up_to prefixes;" +
 			"ListLocks: pattern owner contested metadata after limit people; ListSessions: not_incarnation after limit"},

@@ -12,11 +12,14 @@ import (
 func upgradeLines(s raftlock.Status) (lines []string) {
 	if others := otherVersions(s); len(others) > 0 {
 		lines = append(lines, upgradeState(s)+": "+strings.Join(others, ", "))
-	} else if s.ClusterVersion < s.ClusterVersionPossible || lacksSafeDefaults(s) {
+	} else if s.ClusterVersion < s.ClusterVersionPossible || lacksFixes(s) {
 		lines = append(lines, "not finished: see docs/upgrade.md#finish-an-upgrade")
 	}
-	if lacksSafeDefaults(s) {
-		lines = append(lines, "these fixes wait for cluster version 5:",
+	if lacksFixes(s) {
+		lines = append(lines, "these fixes wait for cluster version 6:", "- a plain acquire that gets no answer leaves no hold")
+	}
+	if lacksFixes(s) && s.ClusterVersion < 5 {
+		lines = append(lines,
 			"- an owner has one acquire of a plain lock at a time",
 			"- a semaphore stays within its holders' smallest number of permits",
 			"- fencing tokens follow the clock")
@@ -24,9 +27,9 @@ func upgradeLines(s raftlock.Status) (lines []string) {
 	return lines
 }
 
-// lacksSafeDefaults reports whether the cluster is known to have a version below 5.
-func lacksSafeDefaults(s raftlock.Status) bool {
-	return s.ClusterVersion != 0 && s.ClusterVersion < 5
+// lacksFixes reports whether the cluster is known to have a version below 6.
+func lacksFixes(s raftlock.Status) bool {
+	return s.ClusterVersion != 0 && s.ClusterVersion < 6
 }
 
 // upgradeState says what it means that versions differ. Only voters and standbys take part in an
@@ -38,7 +41,7 @@ func upgradeState(s raftlock.Status) string {
 			versions[n.Version] = true
 		}
 	}
-	if len(versions) != 1 || s.ClusterVersion < s.ClusterVersionPossible || lacksSafeDefaults(s) {
+	if len(versions) != 1 || s.ClusterVersion < s.ClusterVersionPossible || lacksFixes(s) {
 		return "not finished"
 	}
 	if !versions[s.Version] {

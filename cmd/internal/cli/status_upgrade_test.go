@@ -16,14 +16,14 @@ func TestUpgradeLines(t *testing.T) {
 		first                   string
 		fixesWait               bool
 	}{
-		{"an old voter", "new", "old", "new", 4, 4, "not finished: n2 runs old", true},
-		{"all are new", "new", "new", "new", 4, 5, finish, true},
-		{"a member is down", "new", "", "new", 4, 4, finish, true},
-		{"an old forwarder before the finish", "new", "new", "old", 4, 5, "not finished: f1 runs old", true},
-		{"an old forwarder and a member that is down", "new", "", "old", 4, 4, "not finished: f1 runs old", true},
-		{"an old forwarder after the finish", "new", "new", "old", 5, 5, "voters and standbys agree, but a forwarder differs: f1 runs old", false},
-		{"on that forwarder", "old", "new", "old", 5, 5, "this forwarder differs from the voters: n1 runs new, n2 runs new", false},
-		{"finished", "new", "new", "new", 5, 5, "", false},
+		{"an old voter", "new", "old", "new", 5, 5, "not finished: n2 runs old", true},
+		{"all are new", "new", "new", "new", 5, 6, finish, true},
+		{"a member is down", "new", "", "new", 5, 5, finish, true},
+		{"an old forwarder before the finish", "new", "new", "old", 5, 6, "not finished: f1 runs old", true},
+		{"an old forwarder and a member that is down", "new", "", "old", 5, 5, "not finished: f1 runs old", true},
+		{"an old forwarder after the finish", "new", "new", "old", 6, 6, "voters and standbys agree, but a forwarder differs: f1 runs old", false},
+		{"on that forwarder", "old", "new", "old", 6, 6, "this forwarder differs from the voters: n1 runs new, n2 runs new", false},
+		{"finished", "new", "new", "new", 6, 6, "", false},
 		{"no leader", "new", "", "", 0, 0, "", false},
 	} {
 		lines := upgradeLines(raftlock.Status{Version: c.local, ClusterVersion: c.version, ClusterVersionPossible: c.possible, Nodes: []raftlock.Node{

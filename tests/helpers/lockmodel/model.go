@@ -131,7 +131,7 @@ func (m *Model) command(term uint64, c *command.Command) *command.Result {
 		return m.elapse(k.Elapse, 0)
 	case *command.Command_ElapseChanged:
 		return m.elapse(k.ElapseChanged.Elapse, k.ElapseChanged.Changes)
-	case *command.Command_PlainTake, *command.Command_LongPlainTake, *command.Command_SolePlainTake, *command.Command_PlainAcquire, *command.Command_PlainCancel, *command.Command_PlainRenew, *command.Command_PlainRelease, *command.Command_PlainExit:
+	case *command.Command_PlainTake, *command.Command_LongPlainTake, *command.Command_SolePlainTake, *command.Command_PlainTry, *command.Command_PlainAcquire, *command.Command_PlainCancel, *command.Command_PlainRenew, *command.Command_PlainRelease, *command.Command_PlainExit:
 		return m.plain(c)
 	}
 	return m.inSession(c)

@@ -10,7 +10,9 @@ import (
 func (m *Model) plain(c *command.Command) *command.Result {
 	switch k := c.Kind.(type) {
 	case *command.Command_PlainAcquire, *command.Command_PlainTake, *command.Command_LongPlainTake, *command.Command_SolePlainTake:
-		return m.plainAcquire(command.PlainAcquireOf(c), command.TermsOf(c), string(c.GetSolePlainTake().GetAcquireId()))
+		return m.plainAcquire(command.PlainAcquireOf(c), command.TermsOf(c), string(c.GetSolePlainTake().GetAcquireId()), false)
+	case *command.Command_PlainTry:
+		return m.plainAcquire(k.PlainTry.Acquire, k.PlainTry.Terms, string(k.PlainTry.AcquireId), true)
 	case *command.Command_PlainCancel:
 		return m.plainCancel(k.PlainCancel)
 	case *command.Command_PlainRenew:
@@ -32,7 +34,7 @@ func (m *Model) plain(c *command.Command) *command.Result {
 	return ok
 }
 
-func (m *Model) plainAcquire(p *command.PlainAcquire, terms *command.Terms, acquire string) *command.Result {
+func (m *Model) plainAcquire(p *command.PlainAcquire, terms *command.Terms, acquire string, try bool) *command.Result {
 	id := fsm.PlainID(p.Owner, p.Lock)
 	x := m.sessions[id]
 	if x != nil && x.owner == "" {
@@ -69,7 +71,7 @@ func (m *Model) plainAcquire(p *command.PlainAcquire, terms *command.Terms, acqu
 	}
 	c := &claim{session: id, lock: p.Lock, priority: p.Priority, uncancellable: p.RequestId == "", terms: terms}
 	_, _, room := m.room(c)
-	if now := room && m.first(c) && waits == nil; !now && p.RequestId == "" {
+	if now := room && m.first(c) && waits == nil; !now && (try || p.RequestId == "") {
 		return &command.Result{Code: command.Code_CODE_HELD, Holder: m.holder(p.Lock)}
 	}
 	if m.version >= 5 && waits != nil && !named {
