@@ -342,7 +342,8 @@ components:
           $ref: "#/components/schemas/Name"
           description: |
             Identifies the acquire, so each one needs a new id. A retry gets the same hold, through any agent. It keeps its place
-            in the queue while the first request is open, or for about 10 s after its agent died or was cut off. Hanging up loses the place.
+            in the queue while the first request is open, or for about 10 s after its agent died or was cut off. Hanging up loses the place,
+            and the hold unless a request with this id was answered.
         shared:
           description: Take a [shared lock](kinds.md#shared-locks).
           type: boolean

@@ -482,6 +482,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	// keeps the applications' downtime short.
 	end(pool)
 	d.awaitHolders()
+	d.finishTries()
 	defer time.AfterFunc(raftStopGrace, d.cutRaft).Stop()
 	end(core)
 	d.api.Wait()
@@ -542,4 +543,11 @@ func (d *Daemon) awaitHolders() {
 	ctx, cancel := context.WithTimeout(context.Background(), d.opt.AwaitHolders()) // Run's context is already cancelled
 	defer cancel()
 	d.local.Sessions().AwaitHolders(ctx)
+}
+
+// finishTries delays the shutdown for up to a second while plain tries are in flight.
+func (d *Daemon) finishTries() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second) // Run's context is already cancelled
+	defer cancel()
+	d.local.Plain().FinishTries(ctx)
 }

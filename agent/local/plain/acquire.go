@@ -72,7 +72,7 @@ type wait struct {
 
 	// asked and queued are times for metrics. The Client's mutex guards queued.
 	asked, queued time.Duration
-	name          *waitName         // the request's id in the Raft log; nil for a try
+	name          *waitName         // the request's id in the Raft log; nil if it cannot be cancelled
 	timeline      *explain.Timeline // the Client's mutex guards it
 }
 
@@ -81,6 +81,20 @@ type queuedKey struct{}
 // WhenQueued makes Acquire call f each time the leader says that the request has to wait.
 func WhenQueued(ctx context.Context, f func()) context.Context {
 	return context.WithValue(ctx, queuedKey{}, f)
+}
+
+type departureKey struct{}
+
+// WithDeparture gives Acquire and Try a function like Releaser.Departure, because a context learns of a hang-up late.
+func WithDeparture(ctx context.Context, departure func() (after uint64, gone bool)) context.Context {
+	return context.WithValue(ctx, departureKey{}, departure)
+}
+
+func callerHasGone(ctx context.Context) (gone bool) {
+	if departure, _ := ctx.Value(departureKey{}).(func() (uint64, bool)); departure != nil {
+		_, gone = departure()
+	}
+	return gone
 }
 
 // Repeated returns the token of the hold that this agent has granted to an acquire, or 0 if it knows none.
@@ -97,14 +111,9 @@ func (c *Client) Repeated(lock, owner, requestID string) (token uint64) {
 	return 0
 }
 
-// Try is Acquire without a wait. It is never cancelled, because an earlier caller with its request id may rely on the hold.
-func (c *Client) Try(ctx context.Context, want *command.PlainAcquire, terms *command.Terms) (Reply, error) {
-	return c.runAcquire(ctx, ctx, want, terms, false)
-}
-
 // Acquire acquires a lock for a caller without a session (design section 6). With a request id, it
 // queues until the lock is granted or ctx ends. If ctx ends, it cancels the queue entry and returns
-// a *WaitOver. It resends the cancel until it is applied or the entry has certainly expired. While the
+// a *WaitOver. It resends the cancel until it is applied. While the
 // owner has another acquire of the lock, it waits outside the queue. Without a request id, it is a Try.
 //
 // The queue entry has a short lease (waitTTL), which Acquire renews. Once the lock is
@@ -130,6 +139,7 @@ func (c *Client) runAcquire(ctx, inQueue context.Context, want *command.PlainAcq
 	if !mayWait && want.RequestId != "" {
 		w.want = proto.CloneOf(want)
 		w.want.RequestId = ""
+		w.name = &waitName{id: c.newName(), callers: 1}
 	}
 	w.key = requestKey{fsm.PlainID(want.Owner, want.Lock), w.want.RequestId}
 	spans := c.spansBelow(ctx)
@@ -163,7 +173,7 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 		if w.behindOwner {
 			asking = whole // like a first attempt: only its answer can show that nothing is left to cancel
 		}
-		r, err := c.propose(spans.WaitContext(asking), &call{cmd: w.command(ask), acquireID: w.id[:], isNew: isNew, ofWait: true, timeline: w.timeline})
+		r, err := c.propose(spans.WaitContext(asking), &call{cmd: w.command(ask), acquireID: w.id[:], tryName: w.tryName(), isNew: isNew, ofWait: true, timeline: w.timeline})
 		if err == nil && r.Code == command.Code_CODE_RATE_LIMITED && (w.queues || w.granted) {
 			err = ErrQueueFull // the wait keeps its place
 		}
@@ -189,6 +199,8 @@ func (c *Client) acquire(whole, inQueue context.Context, w *wait, spans *uplink.
 			w.granted = true
 			c.prepareRepeat(w)
 			continue // request the caller's full TTL and minimum hold time
+		case err == nil && holds(r.Result) && w.name != nil && callerHasGone(whole):
+			return Reply{}, c.giveUp(whole, w, errors.Join(ErrUnknown, context.Canceled)) // nobody would read the answer
 		case err == nil:
 			c.endWait(w, r)
 			if r.Code != command.Code_CODE_OK && w.missed {
@@ -246,7 +258,10 @@ func take(ask *command.PlainAcquire, terms *command.Terms) *command.Command {
 func (c *Client) beginWait(w *wait) (isNew bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.load() >= callsMax {
+	switch {
+	case c.stopping && w.tryName() != "":
+		return false, ErrClosed
+	case c.load() >= callsMax:
 		return false, ErrTooMany
 	}
 	c.waits[w] = struct{}{}
@@ -281,6 +296,8 @@ func (c *Client) endWait(w *wait, r Reply) {
 	if w.name != nil {
 		if r.Code == command.Code_CODE_OK { // the caller is told that it holds the lock
 			w.name.told, w.name.toldAt = true, max(w.name.toldAt, r.whole.GetApplied())
+		} else if w.tryName() != "" && (w.name.sent || r.Repeated) {
+			c.cancelWait(w) // an earlier sending may hold the lock
 		}
 		w.name.callers--
 		c.forgetUnused(w.name)
@@ -293,7 +310,7 @@ func (c *Client) endWait(w *wait, r Reply) {
 func (c *Client) nextRequest(ctx context.Context, w *wait) *command.PlainAcquire {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if w.name == nil {
+	if w.want.RequestId == "" {
 		return w.want // a try, which does not wait
 	}
 	ask := proto.CloneOf(w.want)
@@ -305,7 +322,6 @@ func (c *Client) nextRequest(ctx context.Context, w *wait) *command.PlainAcquire
 		}
 		ask.TtlNanos = min(ask.TtlNanos, uint64(ttl))
 	}
-	w.name.ttl = max(w.name.ttl, time.Duration(ask.TtlNanos))
 	return ask
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// cancelsMax limits the cancels in flight. Beyond it, an abandoned wait is not cancelled, and stays
-// queued until its lease expires.
+// cancelsMax limits the cancels in flight. Beyond it, an abandoned request is not cancelled, and stays
+// until its lease expires.
 const cancelsMax = callsMax
 
 // WaitOver is the error of an acquire with a request id whose context ended before the answer came.
@@ -69,7 +69,7 @@ func (c *Client) giveUp(ctx context.Context, w *wait, err error) error {
 	c.forgetWait(w)
 	n := w.name
 	if n == nil {
-		return err // a request that does not wait
+		return err // a try without a request id
 	}
 	n.sent = n.sent || errors.Is(err, ErrUnknown)
 	n.callers--
@@ -87,14 +87,14 @@ func (c *Client) giveUp(ctx context.Context, w *wait, err error) error {
 	if n.sent && !others {
 		over.cancel = c.cancelWait(w)
 	}
-	if ctx.Err() == nil {
-		return err // the request was refused, and its caller can ask again
+	if ctx.Err() == nil || w.tryName() != "" {
+		return err // its caller can ask again
 	}
 	return over
 }
 
-// cancelWait cancels a wait in the background. It gives up after twice the wait's lease, when the
-// leader has expired the wait anyway. A late cancel would also end a newer request with the same
+// cancelWait cancels a wait in the background. It has no timeout, because the request may be
+// committed only at the end of an outage. A late cancel would also end a newer request with the same
 // waitName, so it is sent before the name can be reused, and is not resent afterwards. The caller
 // holds mu.
 func (c *Client) cancelWait(w *wait) *cancel {
@@ -105,7 +105,7 @@ func (c *Client) cancelWait(w *wait) *cancel {
 	if c.cancelling >= cancelsMax {
 		return nil
 	}
-	ctx, stop := context.WithTimeout(context.Background(), 2*n.ttl)
+	ctx, stop := context.WithCancel(context.Background())
 	x := &cancel{name: n, stop: stop, done: make(chan struct{})}
 	x.call = &call{cmd: &command.Command{Kind: &command.Command_PlainCancel{PlainCancel: &command.PlainCancel{
 		Owner: w.want.Owner, Lock: w.want.Lock, RequestId: n.id,
@@ -137,11 +137,11 @@ func (c *Client) cancelOver(x *cancel, lock string) {
 	x.granted = slices.ContainsFunc(r.GetStandings(), func(st *command.Standing) bool { return st.Token != 0 })
 	close(x.done)
 	if r == nil && !taken {
-		c.cfg.Log.Warn("could not cancel an abandoned lock request; it leaves the queue when its lease expires", "lock", lock, "error", x.call.err)
+		c.cfg.Log.Warn("could not cancel an abandoned lock request; it ends when its lease expires", "lock", lock, "error", x.call.err)
 	}
 }
 
-// endCancel stops retrying a cancel, because it was answered, it timed out, the agent is stopping,
+// endCancel stops retrying a cancel, because it was answered, the agent is stopping,
 // or another caller reuses its waitName. The caller holds mu.
 func (c *Client) endCancel(x *cancel) {
 	if x.name.cancel != x {

@@ -46,8 +46,8 @@ type Config struct {
 // Client sends the requests of one agent that belong to no session.
 type Client struct {
 	cfg Config
-	// lastUnnamed counts the acquires without a request id.
-	lastUnnamed atomic.Uint64
+	// lastName counts the results of newName.
+	lastName atomic.Uint64
 
 	mu    sync.Mutex               // guards all below
 	up    *uplink.Requests[*call]  // nil: there is no link
@@ -55,12 +55,10 @@ type Client struct {
 	waits map[*wait]struct{}       // acquires whose caller waits for the lock
 	names map[requestKey]*waitName // wait ids that a retried request can reuse
 	// waitsOf has the same as waits, by plain session.
-	waitsOf  map[fsm.ID][]*wait
-	pacer    uplink.Pacer[*call]
-	answers  uint64 // how many proposals of any part the leaders have answered
-	lastCall uint64 // the number of the newest call
-	// lastName is the counter from which waitName ids are made.
-	lastName   uint64
+	waitsOf    map[fsm.ID][]*wait
+	pacer      uplink.Pacer[*call]
+	answers    uint64 // how many proposals of any part the leaders have answered
+	lastCall   uint64 // the number of the newest call
 	upkeep     int    // number of releases, renewals and their reads
 	others     int    // number of calls that are neither those, nor acquires, nor cancels
 	cancelling int    // number of calls that cancel an abandoned wait
@@ -69,6 +67,7 @@ type Client struct {
 	appliedBeforeLink uint64
 	holds             holdTable
 	closed            bool
+	stopping          bool // see FinishTries
 
 	gone    chan struct{}  // closed by Close
 	cancels sync.WaitGroup // goroutines that wait for the answer to a cancel

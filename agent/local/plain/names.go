@@ -1,12 +1,10 @@
 package plain
 
-import (
-	"fmt"
-	"time"
-)
+import "fmt"
 
-// waitName is the request id of a plain wait in the Raft log. The agent generates it, because
-// the acquire's id is the same at all agents. Concurrent callers with the same request id share one name.
+// waitName is the request id of a plain wait or try in the Raft log. The agent generates it, because
+// the acquire's id is the same at all agents. Concurrent waits with the same request id share one name,
+// and so a place in the queue. Each try has its own.
 //
 // A hold lists the waitNames of all requests that were granted it. A cancel removes one name, and
 // the hold ends when none is left. A cancel therefore cannot take the lock from a caller that was
@@ -19,17 +17,21 @@ type waitName struct {
 	key     requestKey
 	id      string // the name in the log, such as "00000000000000f7.12"
 	callers int
-	sent    bool          // a request with this id may have been applied
-	told    bool          // a grant was reported to a caller
-	toldAt  uint64        // the leader's applied index at that grant
-	ttl     time.Duration // the longest lease requested with this id
-	cancel  *cancel       // in flight; nil: none
+	sent    bool    // a request with this id may have been applied
+	told    bool    // a grant was reported to a caller
+	toldAt  uint64  // the leader's applied index at that grant
+	cancel  *cancel // in flight; nil: none
+}
+
+// newName returns a name that no other request has, at any agent.
+func (c *Client) newName() string {
+	return fmt.Sprintf("%016x.%d", c.cfg.Incarnation, c.lastName.Add(1))
 }
 
 // identify returns the id of an acquire. Without a request id, no other acquire has the same.
 func (c *Client) identify(requestID string) acquireID {
 	if requestID == "" { // callers' ids have no control characters
-		requestID = fmt.Sprintf("\x00%x.%d", c.cfg.Incarnation, c.lastUnnamed.Add(1))
+		requestID = "\x00" + c.newName()
 	}
 	return acquireIDOf(requestID)
 }
@@ -46,8 +48,7 @@ func (c *Client) nameWait(w *wait) {
 	}
 	n := c.names[w.key]
 	if n == nil {
-		c.lastName++
-		n = &waitName{key: w.key, id: fmt.Sprintf("%016x.%d", c.cfg.Incarnation, c.lastName)}
+		n = &waitName{key: w.key, id: c.newName()}
 		c.names[w.key] = n
 	}
 	n.callers++

@@ -80,7 +80,7 @@ func (c *Client) send(x *call) {
 	if !x.delivery.Repeated() {
 		x.first = now
 	}
-	p := &linkpb.Propose{Command: x.cmd, AcquireId: x.acquireID, Trace: x.spans.Sent(c.up.Link)}
+	p := &linkpb.Propose{Command: x.cmd, AcquireId: x.acquireID, TryName: x.tryName, Trace: x.spans.Sent(c.up.Link)}
 	if x.cmd.GetPlainRelease() != nil {
 		p.Since, p.Again = proto.Uint64(x.since), x.delivery.Repeated()
 		p.ByToken, p.Unsure, p.Exited = !x.by.NoToken, x.unsure, x.by.Exited
