@@ -97,6 +97,7 @@ func firstWorker(ctx context.Context, store string) error {
 	if err != nil {
 		return err
 	}
+	defer lock.StartUnlock()
 	token, err := lock.Token() // the lock is held: Token has just checked the clock
 	if err != nil {
 		return err

@@ -89,8 +89,9 @@ func (l *Lock) leave() (last bool) {
 	l.unlocked = true
 	l.cancel(l.named(released))
 	h.entered = slices.DeleteFunc(h.entered, func(again *Lock) bool { return again == l })
+	h.noteIfUnused()
 	if h.handles() > 0 {
-		l.unlockedEarly = true
+		l.unlockedEarly = l.endedByClose() == nil
 		return false
 	}
 	h.endConversion(released.maybeApplied())

@@ -39,7 +39,7 @@ func TestBlockedLoggerDelaysNoReconnect(t *testing.T) {
 		unread, stderr := io.Pipe()
 		defer func() { _ = unread.Close() }()
 		f := newFake(t)
-		s := f.session(WithLogger(slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))))
+		s := f.session(WithGrace(0), WithLogger(slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))))
 		l := mustLock(t, s, "a")
 		f.breakStream()
 		time.Sleep(3 * s.TTL())

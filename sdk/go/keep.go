@@ -8,8 +8,12 @@ import (
 	"github.com/raftlock/raftlock/sdk/go/internal/managed"
 )
 
-// Work that outlasts its grace keeps its lock (docs/work.md). For the application, its handle has ended, and
-// after Close so has the session. In the cluster, both last until the work returns.
+// Close frees no lock under work that it can know of (docs/work.md). It has three steps, and one grace for all:
+//
+//  1. It tells managed work to stop, and waits for it. That work can still use other locks.
+//  2. It makes all handles invalid, and waits until they are unlocked (awaitUnlocks).
+//  3. It ends the session. If managed work has outlasted the grace, it does so only for the application. In the
+//     cluster, the session and its locks last until that work returns (closeAfter).
 
 // newKeeper returns a handle that holds l's lock after l has ended, or nil if l has ended already.
 func (l *Lock) newKeeper() managed.Lock {
@@ -25,30 +29,69 @@ func (l *Lock) newKeeper() managed.Lock {
 	return keeper
 }
 
-// closeAfter reports whether some of this work has outlasted its grace and keeps its lock. If so, the session
-// is closed for the application now, and in the cluster when that work no longer needs it.
-func (s *Session) closeAfter(work *managed.Group) bool {
-	if !work.KeepsLocks() {
-		return false
+// awaitUnlocks makes all handles invalid, and waits until they are unlocked, or until the grace of work or ctx
+// ends. The caller holds the session's mutex, which is released during the wait. Without a wait, the caller
+// can therefore end the session before another handle is returned.
+func (s *Session) awaitUnlocks(ctx context.Context, work *managed.Group) error {
+	s.loseExpired(s.cfg.clock())
+	if !work.InGrace() || !s.hasUsers() {
+		return nil
 	}
-	if s.closeForCallers() {
-		go func() {
-			work.WaitForKeptLocks()
-			_ = s.Close(context.Background()) // the lease limits it
-		}()
+	s.closeForCallers()
+	unlocked := map[<-chan struct{}]string{}
+	for _, l := range s.locks {
+		if l.hasUsers() {
+			unlocked[l.unused.Done()] = l.name
+		}
 	}
-	s.cfg.lines.Flush() // the program may exit next
-	return true
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	return work.WaitForUnlocks(ctx, unlocked)
 }
 
-// closeForCallers ends all waits and handles as Close does, but goes on renewing the locks. It returns false
-// if there was nothing to do.
-func (s *Session) closeForCallers() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.loseExpired(s.cfg.clock())
+func (s *Session) hasUsers() bool {
+	for _, l := range s.locks {
+		if l.hasUsers() {
+			return true
+		}
+	}
+	return false
+}
+
+// hasUsers reports whether this grant is held, and the application has a handle of it that is not unlocked.
+func (l *Lock) hasUsers() bool {
+	return l.state == lockHeld && l.returned &&
+		(!l.unlocked || slices.ContainsFunc(l.entered, func(again *Lock) bool { return !again.isKeeper }))
+}
+
+// noteIfUnused ends the wait of Close for this grant if it has no users left.
+func (l *Lock) noteIfUnused() {
+	if l.markUnused != nil && !l.hasUsers() {
+		l.markUnused()
+	}
+}
+
+// closeAfter closes the session for the application now, and in the cluster when this work no longer needs it.
+// The caller holds the session's mutex.
+func (s *Session) closeAfter(work *managed.Group) {
+	s.closeForCallers()
+	if s.keptForWork {
+		return
+	}
+	s.keptForWork = true
+	for _, l := range s.locks {
+		l.leaveToKeeper()
+	}
+	go func() {
+		work.WaitForKeptLocks()
+		_ = s.close(context.Background(), new(managed.Group), 0) // the lease limits it
+	}()
+}
+
+// closeForCallers ends all waits and handles as Close does, but goes on renewing the locks.
+func (s *Session) closeForCallers() {
 	if s.checkOpen() != nil {
-		return false
+		return
 	}
 	closed := refused(raftlockv1.Reason_REASON_SESSION_ENDED, "closed")
 	s.endForCallers(closed)
@@ -63,21 +106,29 @@ func (s *Session) closeForCallers() bool {
 			l.endHandles(lostWithSession(closed))
 		}
 	}
-	return true
 }
 
 // endHandles makes all handles of this grant lost, except its keeper. It releases nothing.
 func (l *Lock) endHandles(err error) {
 	cause := l.named(err)
-	l.handlesErr, l.unlocked = err, true
+	l.handlesErr = err
+	l.unused, l.markUnused = context.WithCancel(context.Background())
 	l.cancel(cause)
-	l.entered = slices.DeleteFunc(l.entered, func(again *Lock) bool {
+	for _, again := range l.entered {
 		if !again.isKeeper {
 			again.cancel(cause)
 		}
-		return !again.isKeeper
-	})
+	}
 	close(l.lost)
+}
+
+// leaveToKeeper follows endHandles. Unlock no longer releases this grant, because the work may be inside it.
+func (l *Lock) leaveToKeeper() {
+	l.unlocked = true
+	for _, again := range l.entered {
+		again.unlocked = !again.isKeeper
+	}
+	l.entered = slices.DeleteFunc(l.entered, func(again *Lock) bool { return again.unlocked })
 }
 
 // endedByClose returns the error of endHandles if that has ended this handle, and otherwise nil.

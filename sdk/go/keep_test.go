@@ -1,6 +1,7 @@
 package raftlock
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -86,4 +87,140 @@ func TestKeptLocksEndWithTheLockOfTheWork(t *testing.T) {
 			})
 		})
 	}
+}
+
+// forEachClose runs a story with a client and with a session. closeAll returns how long Close took.
+func forEachClose(t *testing.T, story func(t *testing.T, f *fake, s *Session, closeAll func() time.Duration)) {
+	timed := func(t *testing.T, closeAll func() error) func() time.Duration {
+		return func() time.Duration {
+			began := time.Now()
+			if err := closeAll(); err != nil {
+				t.Error(err)
+			}
+			return time.Since(began)
+		}
+	}
+	t.Run("client", func(t *testing.T) {
+		withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
+			first := granted(t)(c.Lock(t.Context(), "first"))
+			first.StartUnlock()
+			story(t, a.current.Load(), first.session, timed(t, c.Close))
+		})
+	})
+	t.Run("session", func(t *testing.T) {
+		bubble(t, func(t *testing.T, f *fake, s *Session) {
+			story(t, f, s, timed(t, func() error { return s.Close(t.Context()) }))
+		})
+	})
+}
+
+func TestCloseWaitsForTheUnlockOfEachHandle(t *testing.T) {
+	forEachClose(t, func(t *testing.T, f *fake, s *Session, closeAll func() time.Duration) {
+		ctx := t.Context()
+		outer, discarded := mustLock(t, s, "a"), mustLock(t, s, "b")
+		inner := granted(t)(s.LockAgain(outer.Context(), "a"))
+		several, err := s.LockAll(ctx, []string{"c", "d"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.strangerTakes("busy")
+		waited, took := make(chan error, 1), make(chan time.Duration, 2)
+		go func() { waited <- errorOf(s.Lock(ctx, "busy")) }()
+		synctest.Wait()
+		for range 2 {
+			go func() { took <- closeAll() }()
+		}
+		if err := <-waited; !errors.Is(err, ErrSessionEnded) {
+			t.Errorf("a wait: %v", err)
+		}
+		for _, step := range []struct {
+			unlock func()
+			name   string
+			frees  bool
+		}{
+			{func() { wantLost(t, outer); wantLost(t, outer) }, "a", false},
+			{func() { wantLost(t, inner) }, "a", true},
+			{discarded.Discard, "b", true},
+			{func() { _ = several.Unlock(ctx) }, "d", true},
+		} {
+			if time.Sleep(time.Second); f.holder(step.name) == 0 || several.Valid() || inner.Context().Err() == nil {
+				t.Errorf("before the unlock of %s: holder %d, valid %v", step.name, f.holder(step.name), several.Valid())
+			}
+			step.unlock()
+			if synctest.Wait(); (f.holder(step.name) == 0) != step.frees {
+				t.Errorf("after the unlock of %s: holder %d", step.name, f.holder(step.name))
+			}
+		}
+		if first, second := <-took, <-took; first != 4*time.Second || second != first {
+			t.Errorf("Close took %v and %v", first, second)
+		}
+	})
+}
+
+func TestCloseFreesAHandleAfterTheGrace(t *testing.T) {
+	forEachClose(t, func(t *testing.T, f *fake, s *Session, closeAll func() time.Duration) {
+		mustLock(t, s, "a")
+		mustLock(t, s, "b")
+		if took := closeAll(); took != DefaultGrace || f.holder("a") != 0 || f.holder("b") != 0 || closeAll() != 0 {
+			t.Errorf("Close took %v; holders %d and %d", took, f.holder("a"), f.holder("b"))
+		}
+	})
+}
+
+func TestCloseDoesNotWaitForALostLock(t *testing.T) {
+	forEachClose(t, func(t *testing.T, _ *fake, s *Session, closeAll func() time.Duration) {
+		granted(t)(s.Lock(t.Context(), "a", WithHoldAtMost(time.Second)))
+		if took := closeAll(); took != time.Second {
+			t.Errorf("Close took %v", took)
+		}
+	})
+}
+
+func TestOneGraceCoversWorkAndHandles(t *testing.T) {
+	withClient(t, func(t *testing.T, a *fakes, c *Client, log *logBook) {
+		_, end := beginWork(t, c)
+		other := granted(t)(c.Lock(t.Context(), "other"))
+		time.AfterFunc(3*time.Second, func() {
+			if !other.Valid() {
+				t.Error("the work cannot use its other lock during the grace")
+			}
+			end()
+		})
+		began := time.Now()
+		if err := c.Close(); err != nil || time.Since(began) != DefaultGrace || a.current.Load().holder("other") != 0 ||
+			!log.has("WARN", "not released within the grace") {
+			t.Errorf("Close took %v: %v\n%s", time.Since(began), err, log)
+		}
+	})
+}
+
+func TestHandleKeepsItsGraceIfCloseCannotWait(t *testing.T) {
+	bubble(t, func(t *testing.T, f *fake, s *Session) {
+		mustLock(t, s, "a")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := s.Close(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Error(err)
+		}
+		if time.Sleep(DefaultGrace - time.Second - time.Millisecond); f.holder("a") == 0 {
+			t.Error("free during the grace")
+		}
+		time.Sleep(time.Millisecond)
+		if synctest.Wait(); f.holder("a") != 0 {
+			t.Error("held after the grace")
+		}
+	})
+}
+
+func TestCloseNowWaitsForNothing(t *testing.T) {
+	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
+		f := a.current.Load()
+		_, end := beginWork(t, c)
+		defer end()
+		granted(t)(c.Lock(t.Context(), "other"))
+		began := time.Now()
+		if err := c.closeNow(); err != nil || time.Since(began) > 0 || f.holder("work") != 0 || f.holder("other") != 0 {
+			t.Errorf("%v after %v; holders: work %d, other %d", err, time.Since(began), f.holder("work"), f.holder("other"))
+		}
+	})
 }

@@ -52,8 +52,8 @@ func WithPermits(n int) LockOption {
 // second. With TryLock and a minimum time of five minutes, one host runs the job, and the others
 // get ErrHeld, although the first host has finished long ago.
 //
-// A try that waits out an outage could come after those five minutes, and run the job again. So unless its
-// context has a deadline, TryLock gives up after half of d, but not before 5 s, with context.DeadlineExceeded.
+// A try that waits out an outage could come after those five minutes, and run the job again. So TryLock and
+// TryDo give up after half of d, but not before 5 s, with context.DeadlineExceeded. A later deadline does not extend that.
 //
 // A shared lock has no minimum time: RLock with this option fails with ErrInvalid. If the cluster
 // does not know minimum times yet, Lock fails with ErrUnsupported, as RLock does.
@@ -85,6 +85,16 @@ func WithHoldAtMost(d time.Duration) LockOption {
 	return func(a *raftlockv1.Acquire) { requestOf(a).atMost = d }
 }
 
+// WithWaitAtMost limits the wait for the lock, and for the agent and the cluster. After d, the call fails as if the
+// deadline of its context had passed. The limit ends with the grant, so it does not stop the work of Client.Do.
+// d is at least a millisecond. To avoid waiting for a holder, use Client.TryDo or TryLock.
+func WithWaitAtMost(d time.Duration) LockOption {
+	if err := checkMaximumTime("WithWaitAtMost: the duration", d); err != nil {
+		return invalidOption(err)
+	}
+	return func(a *raftlockv1.Acquire) { requestOf(a).waitAtMost = d }
+}
+
 func termsOf(a *raftlockv1.Acquire) *raftlockv1.Terms {
 	if a.Terms == nil {
 		a.Terms = &raftlockv1.Terms{}
@@ -101,14 +111,15 @@ func invalidOption(err error) LockOption {
 
 // lockRequest is a request for a lock, with its options applied.
 type lockRequest struct {
-	name    string              // as the caller gave it
-	acquire *raftlockv1.Acquire // the part that is sent to the agent
-	atMost  time.Duration       // WithHoldAtMost; 0 means no limit
-	err     error               // why the request is invalid
+	name       string              // as the caller gave it
+	acquire    *raftlockv1.Acquire // the part that is sent to the agent
+	atMost     time.Duration       // WithHoldAtMost; 0 means no limit
+	waitAtMost time.Duration       // WithWaitAtMost; 0 means no limit
+	err        error               // why the request is invalid
 }
 
 // requestsInProgress maps an Acquire to its *lockRequest while newLockRequest applies the options.
-// Options use it to store an error or WithHoldAtMost. They receive only the Acquire, and the
+// Options use it to store an error or a limit. They receive only the Acquire, and the
 // signature of LockOption cannot change.
 var requestsInProgress sync.Map
 

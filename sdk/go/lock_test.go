@@ -10,6 +10,7 @@ import (
 	"time"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/sdk/go/internal/managed"
 )
 
 // bubble runs a story on virtual time with an agent and an open session. At the end it
@@ -28,7 +29,7 @@ func bubble(t *testing.T, story func(t *testing.T, f *fake, s *Session)) {
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := s.Close(ctx); err != nil {
+		if err := s.close(ctx, new(managed.Group), 0); err != nil { // without a grace
 			t.Errorf("close: %v", err)
 		}
 		if left := f.leftovers(); left != nil {

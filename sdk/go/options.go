@@ -126,9 +126,9 @@ func WithClock(clock func() time.Duration) Option {
 // shorter than an election (up to 3 s), locks do not survive a leader's crash.
 func WithTTL(ttl time.Duration) Option { return func(c *config) { c.ttl = ttl } }
 
-// WithGrace sets how long Close and Election.Resign wait for the work of Election.Run to return. After
-// that, the work's handle is invalid, but its lock stays taken until it returns. The default is DefaultGrace.
-// With 0 they do not wait.
+// WithGrace sets how long Close and Election.Resign wait for the work of Do and Election.Run to return. After
+// that, the work's handle is invalid, but its lock stays taken until it returns. Within the same time, Close also waits
+// for the Unlock of other handles, and then frees their locks. The default is DefaultGrace. With 0 they do not wait.
 func WithGrace(grace time.Duration) Option { return func(c *config) { c.grace = grace } }
 
 // WithLeaseOnExit keeps the session's locks held after the process exits, until the
@@ -154,7 +154,7 @@ var noLog = slog.New(slog.DiscardHandler)
 // WithLogger sets the logger for broken streams (level Debug), and for lost locks, long waits for a
 // lock that the same session holds, and sessions that were closed without an answer (Warn). By default,
 // a client's own session (Client.Lock) and all elections log to slog.Default(), and other sessions log
-// only a duration that lacks its unit.
+// only a duration that lacks its unit, and a lock for which Close has waited in vain.
 //
 // A logger that blocks delays no renewal and no deadline. Close waits up to a second for its last lines.
 func WithLogger(log *slog.Logger) Option { return func(c *config) { c.log = log } }

@@ -40,9 +40,7 @@ func (c *Client) Lock(ctx context.Context, name string, opts ...LockOption) (*Lo
 // TryLock is Session.TryLock in the client's own session; see Client.Lock. Like every lock call, it
 // waits for the agent and the cluster until ctx ends, or until the time limit of WithHoldAtLeast.
 func (c *Client) TryLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
-	return limitTry(ctx, minimumTimeOf(opts), func(ctx context.Context) (*Lock, error) {
-		return c.take(ctx, exclusiveLock, tryCall, name, opts)
-	})
+	return c.take(ctx, exclusiveLock, tryCall, name, opts)
 }
 
 // RLock is Session.RLock in the client's own session; see Client.Lock.
@@ -66,7 +64,9 @@ func (c *Client) LockAgain(ctx context.Context, name string, opts ...LockOption)
 // LockAll is Session.LockAll in the client's own session; see Client.Lock.
 func (c *Client) LockAll(ctx context.Context, names []string, opts ...LockOption) (Locks, error) {
 	t := startLockAllTrace(ctx, c.tracer(), names)
-	locks, err := inOwnSession(ctx, c, t, waitingCall, names, opts, func(s *Session) (Locks, error) { return s.lockAll(ctx, names, opts, t) })
+	locks, err := within(ctx, limitOf(waitingCall, opts), func(ctx context.Context) (Locks, error) {
+		return inOwnSession(ctx, c, t, waitingCall, names, opts, func(s *Session) (Locks, error) { return s.lockAll(ctx, names, opts, t) })
+	})
 	t.end(err, names...)
 	return locks, err
 }
@@ -89,15 +89,17 @@ const (
 
 func (c *Client) take(ctx context.Context, lock lockKind, kind callKind, name string, opts []LockOption) (*Lock, error) {
 	t := startCallTrace(ctx, c.tracer(), name, kind == tryCall)
-	l, err := inOwnSession(ctx, c, t, kind, []string{name}, opts, func(s *Session) (*Lock, error) {
-		if s.forked() {
-			return nil, ErrForked
-		}
-		a := &raftlockv1.Acquire{Lock: name, Try: kind == tryCall}
-		if lock == sharedLock {
-			a.Terms = sharedTerms()
-		}
-		return s.startAcquire(ctx, newLockRequest(a, opts), t).wait(ctx)
+	l, err := within(ctx, limitOf(kind, opts), func(ctx context.Context) (*Lock, error) {
+		return inOwnSession(ctx, c, t, kind, []string{name}, opts, func(s *Session) (*Lock, error) {
+			if s.forked() {
+				return nil, ErrForked
+			}
+			a := &raftlockv1.Acquire{Lock: name, Try: kind == tryCall}
+			if lock == sharedLock {
+				a.Terms = sharedTerms()
+			}
+			return s.startAcquire(ctx, newLockRequest(a, opts), t).wait(ctx)
+		})
 	})
 	t.end(err)
 	return l, err
@@ -231,21 +233,22 @@ func (o *ownSession) isClosed() bool {
 	return o.closed
 }
 
-// close ends the session, and waits at most graceMax for the cluster. If this work keeps a lock, it does not wait.
+// close ends the session after the grace of this work, and waits at most graceMax for the cluster.
 func (o *ownSession) close(work *managed.Group) error {
 	o.mu.Lock()
 	s := o.session
 	o.closed = true
 	o.mu.Unlock()
-	if s == nil || s.closeAfter(work) {
+	if s == nil {
 		return nil
+	}
+	if s.forked() {
+		return ErrForked
 	}
 	s.mu.Lock()
 	if !s.attachedOnce { // it holds nothing, so do not wait for an agent
 		s.finishLocked(refused(raftlockv1.Reason_REASON_SESSION_ENDED, "closed"))
 	}
 	s.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), graceMax)
-	defer cancel()
-	return s.Close(ctx)
+	return s.close(context.Background(), work, graceMax)
 }

@@ -340,6 +340,6 @@ func TestClientCloseWithoutAnAgent(t *testing.T) {
 			if took, err := time.Since(began), <-waiting; took > limit || !errors.Is(err, ErrClosed) {
 				t.Errorf("close took %v; the waiting call: %v", took, err)
 			}
-		}, WithTTL(time.Hour))
+		}, WithTTL(time.Hour), WithGrace(0))
 	}
 }

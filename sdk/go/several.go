@@ -31,7 +31,7 @@ const initialKeepFor = 500 * time.Millisecond
 // ErrLost also means that one lock was lost while LockAll waited for another.
 func (s *Session) LockAll(ctx context.Context, names []string, opts ...LockOption) (Locks, error) {
 	t := startLockAllTrace(ctx, s.tracer, names)
-	locks, err := s.lockAll(ctx, names, opts, t)
+	locks, err := within(ctx, limitOf(waitingCall, opts), func(ctx context.Context) (Locks, error) { return s.lockAll(ctx, names, opts, t) })
 	t.end(err, names...)
 	return locks, err
 }

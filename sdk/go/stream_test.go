@@ -427,7 +427,7 @@ func TestCloseOverABrokenStream(t *testing.T) {
 func TestCloseWithoutAnAgentIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		s := f.session()
+		s := f.session(WithGrace(0))
 		l := mustLock(t, s, "a")
 		f.with(func() { f.away = true })
 		f.breakStream()

@@ -105,6 +105,9 @@ func (l *Lock) startRelease(t *raftlockv1.Trace) (r *request, deadline time.Dura
 	case l.unlockedEarly:
 		return nil, 0, nil
 	case l.endedByClose() != nil:
+		if h.state == lockHeld && !l.unlocked && l.leave() { // Close waits for this
+			s.sendRelease(h, t)
+		}
 		return nil, 0, l.endedByClose()
 	case h.release != nil:
 		return h.release, h.deadline, nil
@@ -113,6 +116,12 @@ func (l *Lock) startRelease(t *raftlockv1.Trace) (r *request, deadline time.Dura
 	case !l.leave():
 		return nil, 0, nil
 	}
+	s.sendRelease(h, t)
+	return h.release, h.deadline, nil
+}
+
+// sendRelease queues the release of a grant whose last handle was unlocked.
+func (s *Session) sendRelease(h *Lock, t *raftlockv1.Trace) {
 	s.freezeDeadline(h)
 	h.state = lockReleasing
 	s.forgetHeld(h)
@@ -121,5 +130,4 @@ func (l *Lock) startRelease(t *raftlockv1.Trace) (r *request, deadline time.Dura
 			Release: &raftlockv1.Release{Seq: seq, Hold: h.seq, Token: h.token}}}
 	})
 	h.release.lock = h
-	return h.release, h.deadline, nil
 }

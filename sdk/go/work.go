@@ -1,6 +1,7 @@
 package raftlock
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -17,6 +18,27 @@ func init() {
 		return &clientOrSession.(*Session).work
 	}
 	managed.KeeperOf = func(l managed.Lock) managed.Lock { return l.(*Lock).newKeeper() }
+	managed.ContextOf = func(ctx context.Context, l managed.Lock) (context.Context, context.CancelCauseFunc) {
+		return l.(*Lock).workContext(ctx)
+	}
+	managed.CloseNow = func(client any) error { return client.(*Client).closeNow() }
+}
+
+// workContext returns a child of ctx that also ends with this handle, and carries it for LockAgain. Unlike that
+// of endWith, it ends no later than the handle's own context.
+func (l *Lock) workContext(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+	ctx, end := context.WithCancelCause(context.WithValue(ctx, heldKey{l.name}, l))
+	l.session.mu.Lock()
+	defer l.session.mu.Unlock()
+	endHandle := l.cancel
+	l.cancel = func(cause error) {
+		end(cause)
+		endHandle(cause)
+	}
+	if l.ctx.Err() != nil {
+		end(context.Cause(l.ctx))
+	}
+	return ctx, end
 }
 
 var errNoAnswer = errors.New("the agent has not answered")

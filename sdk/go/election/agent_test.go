@@ -70,7 +70,7 @@ func (a *agent) serve(t testing.TB) (socket string) {
 // connect returns a client and a session, as one process has them.
 func (a *agent) connect(t testing.TB, socket string) (*raftlock.Client, *raftlock.Session) {
 	t.Helper()
-	client, err := raftlock.NewClient(raftlock.WithSocket(socket), raftlock.WithClock(a.clock), raftlock.WithTTL(ttl))
+	client, err := raftlock.NewClient(raftlock.WithSocket(socket), raftlock.WithGrace(0), raftlock.WithClock(a.clock), raftlock.WithTTL(ttl))
 	if err != nil {
 		t.Fatal(err)
 	}

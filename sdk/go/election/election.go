@@ -110,8 +110,8 @@ func (e *Election) WithHoldAtMost(d time.Duration) *Election {
 
 // Campaign waits until this process leads, or until ctx ends. Other processes can read value with
 // Leader. If this process leads already, Campaign only publishes the new value. After a term was
-// lost, call Campaign again to lead again. Errors are those of Session.Lock, but Campaign outlasts a
-// drain or a full queue.
+// lost, call Campaign again to lead again. Call Resign before Close, which otherwise waits for the grace.
+// Errors are those of Session.Lock, but Campaign outlasts a drain or a full queue.
 func (e *Election) Campaign(ctx context.Context, value string) error {
 	if leads, err := e.publish(ctx, value); leads {
 		return err

@@ -261,8 +261,8 @@ func TestGraceOutlastsItsCaller(t *testing.T) {
 
 func TestCloseWaitsOnlyForWorkThatHasItsLock(t *testing.T) {
 	for name, before := range map[string]func(*testing.T, *leader){
-		"no work": func(t *testing.T, l *leader) { _ = l.Campaign(t.Context(), "") },
-		"lost":    func(t *testing.T, l *leader) { first := l.run(t); l.agent.takeAway(); <-first.ctx.Done() },
+		"resigned": func(t *testing.T, l *leader) { _, _ = l.Campaign(t.Context(), ""), l.Resign(t.Context()) },
+		"lost":     func(t *testing.T, l *leader) { first := l.run(t); l.agent.takeAway(); <-first.ctx.Done() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			forEach(t, endings, func(t *testing.T, l *leader, e ending) {

@@ -55,6 +55,7 @@
 //
 // The session keeps renewing the lock even after the elector has ended. If the process exits, the
 // lock is free at once. A process that goes on has to close the client or session when its work has stopped.
+// Close cannot know that, so it frees the lock after the grace (raftlock.WithGrace).
 // With ReleaseOnCancel, the elector releases the lock as soon as its context ends, and does not
 // wait until your work has stopped.
 //

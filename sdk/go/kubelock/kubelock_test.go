@@ -44,7 +44,7 @@ type candidate struct {
 
 func stand(t *testing.T, agent *devagent.Agent, name, identity string, retry time.Duration) *candidate {
 	t.Helper()
-	client, err := raftlock.NewClient(raftlock.WithSocket(agent.Socket))
+	client, err := raftlock.NewClient(raftlock.WithSocket(agent.Socket), raftlock.WithGrace(0))
 	if err != nil {
 		t.Fatal(err)
 	}

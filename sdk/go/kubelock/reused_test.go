@@ -14,7 +14,7 @@ import (
 
 // This test cannot use package reused, which the version of the SDK in go.mod does not have.
 func TestStringsAreCopied(t *testing.T) {
-	client, err := raftlock.NewClient(raftlock.WithSocket(devagent.Start(t, bin).Socket))
+	client, err := raftlock.NewClient(raftlock.WithSocket(devagent.Start(t, bin).Socket), raftlock.WithGrace(0))
 	if err != nil {
 		t.Fatal(err)
 	}

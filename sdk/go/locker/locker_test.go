@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 
 func open(t *testing.T, agent *devagent.Agent) *raftlock.Session {
 	t.Helper()
-	s, err := raftlock.NewSession(t.Context(), raftlock.WithSocket(agent.Socket))
+	s, err := raftlock.NewSession(t.Context(), raftlock.WithSocket(agent.Socket), raftlock.WithGrace(0))
 	if err != nil {
 		t.Fatal(err)
 	}

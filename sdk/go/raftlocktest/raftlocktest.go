@@ -22,6 +22,7 @@ import (
 	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/sdk/go/internal/managed"
 )
 
 // patience limits each wait for the agent. Only tests of this package change it.
@@ -69,14 +70,14 @@ func Start(t testing.TB, flags ...string) *Agent {
 	return a
 }
 
-// Client returns a new client of the agent. It is closed when the test ends.
+// Client returns a new client of the agent. It is closed when the test ends, without waiting for work or handles.
 func (a *Agent) Client(opts ...raftlock.Option) *raftlock.Client {
 	a.t.Helper()
 	client, err := raftlock.NewClient(append([]raftlock.Option{raftlock.WithSocket(a.Socket)}, opts...)...)
 	a.check(err)
 	a.t.Cleanup(func() {
 		_ = a.send(command{Do: "reconnect"}) // or Close would wait for the cluster
-		_ = client.Close()
+		_ = managed.CloseNow(client)
 	})
 	return client
 }

@@ -34,7 +34,14 @@ var GroupOf func(clientOrSession any) *Group
 // It returns nil if l is not held. Package raftlock sets it too.
 var KeeperOf func(l Lock) Lock
 
-// Group is the work that runs in one session, or in all of a client's own sessions.
+// ContextOf returns a child of ctx that also ends with l. Package raftlock sets it too.
+var ContextOf func(ctx context.Context, l Lock) (context.Context, context.CancelCauseFunc)
+
+// CloseNow closes a *raftlock.Client for a test, without waiting for work or handles. Package raftlock sets it too.
+var CloseNow func(client any) error
+
+// Group is the work that runs in one session, or in all of a client's own sessions. The zero Group has no
+// work and no grace.
 type Group struct {
 	Grace time.Duration
 	Log   func() *slog.Logger
@@ -45,15 +52,19 @@ type Group struct {
 	// Trouble returns why no lock can be granted now, or nil if an agent and a quorum are there.
 	Trouble func() error
 
-	mu      sync.Mutex // guards the rest
-	running map[*Work]struct{}
-	closed  error
+	mu        sync.Mutex // guards the rest
+	running   map[*Work]struct{}
+	closed    error
+	graceEnds time.Time // set by the first Close
 }
 
 // Close tells all work to stop, for this reason, and starts its grace. It does not wait.
 func (g *Group) Close(reason error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if g.closed == nil {
+		g.graceEnds = time.Now().Add(g.Grace)
+	}
 	g.closed = reason
 	for w := range g.running {
 		w.tell(reason)
@@ -75,6 +86,33 @@ func (g *Group) Wait(ctx context.Context) error {
 	for _, w := range g.all() {
 		if err := w.wait(ctx); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// InGrace reports whether the group is closed, and its grace has not ended.
+func (g *Group) InGrace() bool { return g.graceLeft() > 0 }
+
+func (g *Group) graceLeft() time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return time.Until(g.graceEnds)
+}
+
+// WaitForUnlocks follows Wait. unlocked has a channel and a name for each lock that the application holds itself.
+// It returns nil when all are closed or the grace has ended, and ctx's error if ctx ends during the wait.
+func (g *Group) WaitForUnlocks(ctx context.Context, unlocked map[<-chan struct{}]string) error {
+	ctx = unlessEnded(ctx)
+	graceEnded := time.After(g.graceLeft())
+	for done, name := range unlocked {
+		select {
+		case <-done:
+		case <-graceEnded:
+			g.Lines.Warn(g.Log(), "a lock was not released within the grace of Close", "lock", name, "grace", g.Grace)
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 	}
 	return nil

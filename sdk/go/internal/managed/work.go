@@ -39,21 +39,21 @@ type Work struct {
 
 // Begin announces work under a lock that was just granted. The work is told when ctx ends, and with the
 // cause revoked when the lock is. The caller runs the work with Work.Context, and then calls End.
-// Begin fails if the group is closed.
+// Begin fails if the group is closed, and the caller then gives the lock back.
 func (g *Group) Begin(ctx context.Context, lock Lock, revoked error) (*Work, error) {
+	w := &Work{group: g, lock: lock, inGrace: make(chan struct{}), graceEnded: make(chan struct{}), returned: make(chan struct{})}
+	w.ctx, w.tell = ContextOf(context.WithValue(ctx, w, true), lock) // before g.mu, which InGrace takes under the session's mutex
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed != nil {
 		return nil, g.closed
 	}
-	w := &Work{group: g, lock: lock, inGrace: make(chan struct{}), graceEnded: make(chan struct{}), returned: make(chan struct{})}
-	w.ctx, w.tell = context.WithCancelCause(context.WithValue(lock.Context(), w, true))
 	w.startGrace = sync.OnceFunc(func() { close(w.inGrace) })
 	if g.running == nil {
 		g.running = map[*Work]struct{}{}
 	}
 	g.running[w] = struct{}{}
-	w.watching.Go(func() { w.watch(ctx, revoked) })
+	w.watching.Go(func() { w.watch(revoked) })
 	return w, nil
 }
 
@@ -122,15 +122,12 @@ func (w *Work) End(ctx context.Context) {
 }
 
 // watch handles each event once, until the work has returned.
-func (w *Work) watch(ctx context.Context, revokedCause error) {
-	stopped, revoked, lost, told, inGrace := ctx.Done(), w.lock.Revoked(), w.lock.Lost(), w.ctx.Done(), w.inGrace
+func (w *Work) watch(revokedCause error) {
+	revoked, lost, told, inGrace := w.lock.Revoked(), w.lock.Lost(), w.ctx.Done(), w.inGrace
 	var overdue, grace <-chan time.Time
 	holder := w.lock
 	for {
 		select {
-		case <-stopped:
-			stopped = nil
-			w.tell(context.Cause(ctx))
 		case <-revoked:
 			revoked = nil
 			w.tell(revokedCause)

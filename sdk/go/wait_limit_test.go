@@ -14,7 +14,7 @@ func TestTryWithAMinimumTimeGivesUp(t *testing.T) {
 	for name, c := range map[string]struct{ atLeast, deadline, want time.Duration }{
 		"half":               {time.Minute, 0, 30 * time.Second},
 		"not before 5 s":     {2 * time.Second, 0, 5 * time.Second},
-		"a later deadline":   {time.Minute, 2 * time.Minute, 2 * time.Minute},
+		"a later deadline":   {time.Minute, 2 * time.Minute, 30 * time.Second},
 		"a shorter deadline": {time.Minute, time.Second, time.Second},
 		"no minimum time":    {0, 0, cancelled},
 	} {
@@ -32,7 +32,7 @@ func TestTryWithAMinimumTimeGivesUp(t *testing.T) {
 			if time.Since(began) != c.want || !errors.Is(err, ErrCancelled) || errors.Is(err, context.DeadlineExceeded) != (c.want != cancelled) {
 				t.Fatalf("after %v, want %v: %v", time.Since(began), c.want, err)
 			}
-			if strings.Contains(err.Error(), "gives up after "+c.want.String()) != (c.deadline == 0 && c.atLeast > 0) {
+			if strings.Contains(err.Error(), "gives up after "+c.want.String()) != (c.want != c.deadline && c.atLeast > 0) {
 				t.Errorf("the error is %q", err)
 			}
 		}
@@ -74,6 +74,42 @@ func TestPlainTryWithAMinimumTimeGivesUp(t *testing.T) {
 		_, err = c.Acquire(t.Context(), PlainAcquire{Lock: "a", HoldAtLeast: 12 * time.Second})
 		if !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != 6*time.Second {
 			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+	})
+}
+
+func TestWithWaitAtMostLimitsEveryLockCall(t *testing.T) {
+	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
+		ctx, limit := t.Context(), WithWaitAtMost(time.Second)
+		free := granted(t)(c.Lock(ctx, "free", limit))
+		s, busy := free.session, []string{"busy"}
+		a.current.Load().strangerTakes("busy")
+		for name, call := range map[string]func() error{
+			"Client.Lock":     func() error { return errorOf(c.Lock(ctx, "busy", limit)) },
+			"Client.LockAll":  func() error { return errorOf(c.LockAll(ctx, busy, limit)) },
+			"Session.Lock":    func() error { return errorOf(s.Lock(ctx, "busy", limit)) },
+			"Session.LockAll": func() error { return errorOf(s.LockAll(ctx, busy, limit)) },
+		} {
+			began := time.Now()
+			if err := call(); !errors.Is(err, ErrBusy) || time.Since(began) != time.Second {
+				t.Errorf("%s after %v: %v", name, time.Since(began), err)
+			}
+		}
+		if err := free.Context().Err(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestWithWaitAtMostOnlyShortensTheLimitOfATry(t *testing.T) {
+	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
+		a.current.Load().away = true
+		for limit, want := range map[time.Duration]time.Duration{time.Second: time.Second, time.Hour: 30 * time.Second} {
+			began := time.Now()
+			_, err := c.TryDo(t.Context(), "a", neverCalled(t), WithHoldAtLeast(time.Minute), WithWaitAtMost(limit))
+			if !errors.Is(err, ErrUnavailable) || time.Since(began) != want {
+				t.Errorf("after %v, want %v: %v", time.Since(began), want, err)
+			}
 		}
 	})
 }
