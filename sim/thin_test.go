@@ -134,7 +134,7 @@ func (h *thinHost) hold(ctx context.Context, running *sync.WaitGroup, prefix str
 		return thinClientStream{thinStream[*api.SessionRequest, *api.SessionResponse]{up, down, life, end}}, nil
 	}
 	s, err := raftlock.NewSession(ctx, raftlock.WithDialer(dial), raftlock.WithClock(h.host.Clock()), raftlock.WithTTL(outageTTL),
-		raftlock.WithLogger(slog.New(slog.DiscardHandler)))
+		raftlock.WithLogger(slog.New(slog.DiscardHandler)), raftlock.WithGrace(0))
 	if err != nil {
 		return
 	}

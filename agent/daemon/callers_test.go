@@ -21,7 +21,7 @@ func TestCallersMistakesAreShown(t *testing.T) {
 	cluster := devagent.StartCluster(t, devagent.Config{Bin: bin, Voters: 1})
 	leader, ctx := cluster.Hosts[0], t.Context()
 	connect := func(t *testing.T, agent *devagent.Member) *raftlock.Client {
-		client, err := raftlock.NewClient(raftlock.WithSocket(agent.Socket))
+		client, err := raftlock.NewClient(raftlock.WithSocket(agent.Socket), raftlock.WithGrace(0))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -35,7 +35,7 @@ func failsWith(t *testing.T, want error, call func(context.Context) error) strin
 
 // callsOf returns calls of a new client that need a new session, and no session.
 func callsOf(t *testing.T, socket string) []func(context.Context) error {
-	client, err := raftlock.NewClient(raftlock.WithSocket(socket))
+	client, err := raftlock.NewClient(raftlock.WithSocket(socket), raftlock.WithGrace(0))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -76,7 +76,7 @@ func within(t *testing.T) context.Context {
 
 func openSession(ctx context.Context, t *testing.T, o options.Options, opts ...raftlock.Option) *raftlock.Session {
 	t.Helper()
-	s, err := raftlock.NewSession(ctx, append(opts, raftlock.WithSocket(o.Socket))...)
+	s, err := raftlock.NewSession(ctx, append(opts, raftlock.WithSocket(o.Socket), raftlock.WithGrace(0))...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -117,7 +117,7 @@ func TestKeyIsReplaced(t *testing.T) {
 	if answer, _ := io.ReadAll(conn); string(answer) != "\x15\x03\x03\x00\x02\x02\x74" {
 		t.Errorf("without a key: answered %q", answer)
 	}
-	client, err := raftlock.NewClient(raftlock.WithSocket(o.Socket))
+	client, err := raftlock.NewClient(raftlock.WithSocket(o.Socket), raftlock.WithGrace(0))
 	if err != nil {
 		t.Fatal(err)
 	}

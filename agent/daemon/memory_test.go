@@ -20,7 +20,7 @@ func TestUserAtTheMemoryLimit(t *testing.T) {
 	ctx := within(t)
 	o := alone(t)
 	defer start(t, o)()
-	client, err := raftlock.NewClient(raftlock.WithSocket(o.Socket))
+	client, err := raftlock.NewClient(raftlock.WithSocket(o.Socket), raftlock.WithGrace(0))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -67,7 +67,7 @@ func TestDenialsAreLogged(t *testing.T) {
 	r.post(true, "acquire", "plain", "o")
 	logged("an acquire over TCP", "user="+httpIdentity+" ")
 
-	session, err := raftlock.NewSession(r.ctx, raftlock.WithSocket(r.opt.Socket))
+	session, err := raftlock.NewSession(r.ctx, raftlock.WithSocket(r.opt.Socket), raftlock.WithGrace(0))
 	if err != nil {
 		t.Fatal(err)
 	}

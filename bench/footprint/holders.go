@@ -18,7 +18,7 @@ type holders struct {
 func (h *holders) add(ctx context.Context, socket string, ttl time.Duration, names ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	s, err := raftlock.NewSession(ctx, raftlock.WithSocket(socket), raftlock.WithTTL(ttl), raftlock.WithLogger(slog.New(slog.DiscardHandler)))
+	s, err := raftlock.NewSession(ctx, raftlock.WithSocket(socket), raftlock.WithGrace(0), raftlock.WithTTL(ttl), raftlock.WithLogger(slog.New(slog.DiscardHandler)))
 	if err != nil {
 		return err
 	}

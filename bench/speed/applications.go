@@ -61,7 +61,7 @@ func connect(ctx context.Context, opts ...raftlock.Option) (*application, error)
 	if err != nil {
 		return nil, err
 	}
-	s, err := c.Session(ctx)
+	s, err := c.Session(ctx, raftlock.WithGrace(0))
 	if err != nil {
 		return nil, errors.Join(err, c.Close())
 	}

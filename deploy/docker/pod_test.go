@@ -50,7 +50,7 @@ func withOut(run func() int) int {
 func applicationMain(socket string) int {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	s, err := raftlock.NewSession(ctx, raftlock.WithSocket(socket), raftlock.WithTTL(30*time.Second))
+	s, err := raftlock.NewSession(ctx, raftlock.WithSocket(socket), raftlock.WithGrace(0), raftlock.WithTTL(30*time.Second))
 	if err == nil {
 		_, err = s.Lock(ctx, "pod")
 	}
@@ -126,7 +126,7 @@ func TestPodFreesAtDeath(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	s, err := raftlock.NewSession(ctx, raftlock.WithSocket(filepath.Join(folder, "raftlock.sock")))
+	s, err := raftlock.NewSession(ctx, raftlock.WithSocket(filepath.Join(folder, "raftlock.sock")), raftlock.WithGrace(0))
 	if err != nil {
 		t.Fatal(err)
 	}

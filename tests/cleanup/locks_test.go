@@ -42,7 +42,7 @@ func start(t *testing.T) host {
 }
 
 func at(t *testing.T, a *devagent.Agent) host {
-	client, err := raftlock.NewClient(raftlock.WithSocket(a.Socket))
+	client, err := raftlock.NewClient(raftlock.WithSocket(a.Socket), raftlock.WithGrace(0))
 	must(t, err)
 	t.Cleanup(func() { _ = client.Close() })
 	return host{a, t, client}

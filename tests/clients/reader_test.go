@@ -42,7 +42,7 @@ func newReader(t *testing.T, l language) reader {
 	must(t, os.Symlink(root, filepath.Join(parent, "raftlock")))
 	r.edits = append(r.edits, "~/", r.agent.Home+"/", "$PWD/../raftlock/bin", bin)
 	var err error
-	r.rival, err = raftlock.NewClient(raftlock.WithSocket(r.agent.Socket))
+	r.rival, err = raftlock.NewClient(raftlock.WithSocket(r.agent.Socket), raftlock.WithGrace(0))
 	must(t, err)
 	t.Cleanup(func() { _ = r.rival.Close() })
 	return r

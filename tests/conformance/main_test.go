@@ -46,7 +46,7 @@ func driveGoSDK() {
 		answer := "ok"
 		switch words := strings.Fields(lines.Text()); words[0] {
 		case "open":
-			session, err = raftlock.NewSession(ctx, raftlock.WithSocket(words[1]), raftlock.WithTTL(milliseconds(words[2])))
+			session, err = raftlock.NewSession(ctx, raftlock.WithSocket(words[1]), raftlock.WithGrace(0), raftlock.WithTTL(milliseconds(words[2])))
 		case "lock":
 			waiting, cancel := context.WithTimeout(ctx, milliseconds(words[2]))
 			if locks[words[1]], err = session.Lock(waiting, words[1]); err == nil {

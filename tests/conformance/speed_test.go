@@ -71,7 +71,7 @@ func BenchmarkKilledHolder(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	waiter, err := raftlock.NewSession(ctx, raftlock.WithSocket(leader.Socket))
+	waiter, err := raftlock.NewSession(ctx, raftlock.WithSocket(leader.Socket), raftlock.WithGrace(0))
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -72,7 +72,7 @@ func (t *trial) play(c *cluster, command []string, story func(*trial)) {
 	t.leader, t.agent, err = c.roles(t.ctx)
 	t.must(err)
 	t.call(func(ctx context.Context) (err error) {
-		t.rival, err = raftlock.NewSession(ctx, raftlock.WithSocket(t.agent.Socket), raftlock.WithTTL(longTTL))
+		t.rival, err = raftlock.NewSession(ctx, raftlock.WithSocket(t.agent.Socket), raftlock.WithGrace(0), raftlock.WithTTL(longTTL))
 		return err
 	})
 	defer func() { _ = t.within(patience, t.rival.Close) }()

@@ -28,7 +28,7 @@ func newRivals(t *testing.T, lock string) *rivals {
 	r := &rivals{T: t, agent: devagent.Start(t, bin), lock: lock, dir: t.TempDir()}
 	r.env = append(r.agent.Env(), "SHARED="+r.dir, "HOME="+r.dir)
 	var err error
-	r.client, err = raftlock.NewClient(raftlock.WithSocket(r.agent.Socket))
+	r.client, err = raftlock.NewClient(raftlock.WithSocket(r.agent.Socket), raftlock.WithGrace(0))
 	r.must(err)
 	t.Cleanup(func() { _ = r.client.Close() })
 	return r

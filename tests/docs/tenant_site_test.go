@@ -111,7 +111,7 @@ func (h *siteHost) start() {
 // holds takes a lock. The returned function releases it, and fails if it was lost meanwhile.
 func (h *siteHost) holds(name string) (release func()) {
 	t := h.site.t
-	session, err := raftlock.NewSession(t.Context(), raftlock.WithSocket(h.Socket), raftlock.WithTTL(time.Minute))
+	session, err := raftlock.NewSession(t.Context(), raftlock.WithSocket(h.Socket), raftlock.WithGrace(0), raftlock.WithTTL(time.Minute))
 	h.site.must(err)
 	t.Cleanup(func() { _ = session.Close(t.Context()) })
 	lock, err := session.Lock(t.Context(), name)

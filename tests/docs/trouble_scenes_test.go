@@ -79,7 +79,7 @@ func (s *scenes) startWithUnreadableData() {
 func (s *scenes) loseQuorum() {
 	c := devagent.StartCluster(s.t, devagent.Config{Bin: bin, Voters: 3})
 	s.stranded = c.Leader(s.t) // a follower would blame the dead leader for a while, and only then the quorum
-	client, err := raftlock.NewClient(raftlock.WithSocket(s.stranded.Socket), raftlock.WithTTL(3*time.Second))
+	client, err := raftlock.NewClient(raftlock.WithSocket(s.stranded.Socket), raftlock.WithGrace(0), raftlock.WithTTL(3*time.Second))
 	s.must(err)
 	s.t.Cleanup(func() { _ = client.Close() }) // it cannot reach its cluster
 	_, err = client.Lock(s.t.Context(), "stock/main")

@@ -21,7 +21,7 @@ type blocker struct {
 }
 
 func (p *project) blockCallers() *blocker {
-	client, err := raftlock.NewClient(raftlock.WithSocket(p.agent.Socket))
+	client, err := raftlock.NewClient(raftlock.WithSocket(p.agent.Socket), raftlock.WithGrace(0))
 	must(p.t, err)
 	b := &blocker{p: p, client: client}
 	p.t.Cleanup(func() {

@@ -161,7 +161,7 @@ func lostUpdates(t *testing.T, c cluster, h holder) int {
 func acquire(t *testing.T, socket, name string, options ...raftlock.LockOption) (*raftlock.Lock, uint64) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	client, err := raftlock.NewClient(raftlock.WithSocket(socket), raftlock.WithTTL(patience))
+	client, err := raftlock.NewClient(raftlock.WithSocket(socket), raftlock.WithGrace(0), raftlock.WithTTL(patience))
 	must(t, err)
 	t.Cleanup(func() { _ = client.Close() })
 	lock, err := client.Lock(ctx, name, options...)

@@ -93,7 +93,7 @@ func (c *httpCaller) release(ctx context.Context) error {
 }
 
 func goKinds(t *testing.T, agent *devagent.Member) map[string]kind {
-	client, err := raftlock.NewClient(raftlock.WithSocket(agent.Socket), raftlock.WithTTL(ttl))
+	client, err := raftlock.NewClient(raftlock.WithSocket(agent.Socket), raftlock.WithGrace(0), raftlock.WithTTL(ttl))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -49,7 +49,7 @@ func newMachine(t *testing.T, k kernel, place string) *machine {
 	t.Cleanup(cancel)
 	m := &machine{T: t, ctx: ctx, kernel: k, place: place, dir: dir, socket: filepath.Join(dir, "raftlock.sock")}
 	m.must(os.WriteFile(filepath.Join(dir, "policy.yaml"), []byte(policy), 0o600))
-	m.client, err = raftlock.NewClient(raftlock.WithSocket(m.socket))
+	m.client, err = raftlock.NewClient(raftlock.WithSocket(m.socket), raftlock.WithGrace(0))
 	m.must(err)
 	t.Cleanup(func() { _ = m.client.Close() })
 	m.startAgent()

@@ -199,7 +199,7 @@ func (c *goCaller) elect(ctx context.Context, name string) error {
 }
 
 func (c *goCaller) closed(ctx context.Context, name string) error {
-	client, err := raftlock.NewClient(c.options...)
+	client, err := raftlock.NewClient(append(c.options, raftlock.WithGrace(time.Millisecond))...)
 	if err != nil {
 		return err
 	}

@@ -53,7 +53,7 @@ func startLoad(t *testing.T, workers []*worker, grantFor time.Duration) *load {
 	l := &load{t: t, workers: workers, grantFor: grantFor, voters: slices.Clone(c.Hosts)}
 	l.forwarder = c.AddHost(t, "--role", "forwarder")
 	var err error
-	l.rival, err = raftlock.NewClient(raftlock.WithSocket(c.Leader(t).Socket), raftlock.WithTTL(longTTL))
+	l.rival, err = raftlock.NewClient(raftlock.WithSocket(c.Leader(t).Socket), raftlock.WithGrace(0), raftlock.WithTTL(longTTL))
 	must(t, err)
 	t.Cleanup(func() { _ = l.rival.Close() })
 	l.fillChangeLogs()

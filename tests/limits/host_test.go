@@ -59,7 +59,7 @@ func startHost(t *testing.T, voters int, flags ...string) *host {
 }
 
 func (h *host) client() *raftlock.Client {
-	c, err := raftlock.NewClient(raftlock.WithSocket(h.Socket), raftlock.WithLogger(slog.New(slog.DiscardHandler)))
+	c, err := raftlock.NewClient(raftlock.WithSocket(h.Socket), raftlock.WithGrace(0), raftlock.WithLogger(slog.New(slog.DiscardHandler)))
 	h.must(err)
 	h.t.Cleanup(func() { _ = c.Close() })
 	return c

@@ -107,7 +107,7 @@ func (c *client) note(l fire.Line) {
 func (c *client) session(ctx context.Context, random *rand.Rand) {
 	opening, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	s, err := raftlock.NewSession(opening, raftlock.WithSocket(c.Socket), raftlock.WithTTL(c.TTL))
+	s, err := raftlock.NewSession(opening, raftlock.WithSocket(c.Socket), raftlock.WithGrace(0), raftlock.WithTTL(c.TTL))
 	if err != nil {
 		return // the caller tries again at once; NewSession has already waited
 	}
@@ -172,7 +172,7 @@ const idKey = "id"
 func (w *turns) read(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	c, err := raftlock.NewClient(raftlock.WithSocket(w.Socket))
+	c, err := raftlock.NewClient(raftlock.WithSocket(w.Socket), raftlock.WithGrace(0))
 	if err != nil {
 		return
 	}

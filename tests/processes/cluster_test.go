@@ -132,7 +132,7 @@ func makeCluster(t testing.TB, p plan) *cluster {
 		log, err := os.OpenFile(filepath.Join(a.dir, "log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 		must(t, err)
 		a.log = log
-		a.client, err = raftlock.NewClient(raftlock.WithSocket(a.socket))
+		a.client, err = raftlock.NewClient(raftlock.WithSocket(a.socket), raftlock.WithGrace(0))
 		must(t, err)
 		c.agents = append(c.agents, a)
 	}

@@ -198,7 +198,7 @@ func grantAllTheTime(t *testing.T, agents []*agent) (stop func() time.Duration) 
 	t.Cleanup(all.Wait)
 	pauses := make([]time.Duration, len(agents))
 	for i, a := range agents {
-		s, err := raftlock.NewSession(t.Context(), raftlock.WithSocket(a.socket), raftlock.WithTTL(longTTL))
+		s, err := raftlock.NewSession(t.Context(), raftlock.WithSocket(a.socket), raftlock.WithGrace(0), raftlock.WithTTL(longTTL))
 		must(t, err)
 		all.Go(func() {
 			defer func() { _ = s.Close(context.Background()) }()

@@ -67,7 +67,7 @@ type pace struct {
 
 func (p *pace) run(stop context.Context, t testing.TB, at *agent) {
 	ctx := context.WithoutCancel(stop)
-	s, err := raftlock.NewSession(ctx, raftlock.WithSocket(at.socket), raftlock.WithTTL(longTTL))
+	s, err := raftlock.NewSession(ctx, raftlock.WithSocket(at.socket), raftlock.WithGrace(0), raftlock.WithTTL(longTTL))
 	if err != nil {
 		t.Errorf("open a session at %s: %v", at.name, err)
 		return

@@ -106,7 +106,7 @@ func (a *agent) awaitReady() {
 
 // runSlowly takes and releases a lock twenty times a second.
 func (p *pace) runSlowly(stop context.Context, t testing.TB, at *agent) {
-	s, err := raftlock.NewSession(stop, raftlock.WithSocket(at.socket), raftlock.WithTTL(longTTL))
+	s, err := raftlock.NewSession(stop, raftlock.WithSocket(at.socket), raftlock.WithGrace(0), raftlock.WithTTL(longTTL))
 	if err != nil {
 		t.Errorf("open a session at %s: %v", at.name, err)
 		return

@@ -209,7 +209,7 @@ func (s *subject) ask() (_ state, ready bool) {
 	if conn, err := net.Dial("unix", s.Socket); err != nil || conn.Close() != nil {
 		return state{}, false
 	}
-	c, err := raftlock.NewClient(raftlock.WithSocket(s.Socket))
+	c, err := raftlock.NewClient(raftlock.WithSocket(s.Socket), raftlock.WithGrace(0))
 	must(s.t, err)
 	defer func() { _ = c.Close() }()
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Second)

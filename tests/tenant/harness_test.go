@@ -90,7 +90,7 @@ func (a *agent) status() raftlock.Status { return a.Status(a.t.Context()) }
 
 func (a *agent) session(ttl time.Duration) *raftlock.Session {
 	a.t.Helper()
-	s, err := raftlock.NewSession(limited(a.t), raftlock.WithSocket(a.Socket), raftlock.WithTTL(ttl))
+	s, err := raftlock.NewSession(limited(a.t), raftlock.WithSocket(a.Socket), raftlock.WithGrace(0), raftlock.WithTTL(ttl))
 	must(a.t, err)
 	a.t.Cleanup(func() { _ = s.Close(a.t.Context()) })
 	return s

@@ -74,7 +74,7 @@ func arena(t *testing.T) (*fakeagent.Agent, Config) {
 		t.Fatal(err)
 	}
 	t.Cleanup(a.Close)
-	client, err := raftlock.NewClient(raftlock.WithSocket(socket))
+	client, err := raftlock.NewClient(raftlock.WithSocket(socket), raftlock.WithGrace(0))
 	if err != nil {
 		t.Fatal(err)
 	}

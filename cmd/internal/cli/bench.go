@@ -91,7 +91,7 @@ func (g *global) bench(cmd *cobra.Command, cfg benchmark.Config, ttl time.Durati
 	if err := g.reach(ctx, g.timeout); err != nil {
 		return err
 	}
-	client, err := raftlock.NewClient(raftlock.WithSocket(g.socket), raftlock.WithTTL(ttl))
+	client, err := raftlock.NewClient(raftlock.WithSocket(g.socket), raftlock.WithGrace(0), raftlock.WithTTL(ttl))
 	if err != nil {
 		return g.explain(err)
 	}

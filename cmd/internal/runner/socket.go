@@ -10,9 +10,11 @@ func (c *Config) socket() string {
 	return c.Socket
 }
 
+// newClient returns a client without a grace, because a run closes its session only when its job is gone.
 func (c *Config) newClient() (*raftlock.Client, error) {
-	if c.FindSocket {
-		return raftlock.NewClient(raftlock.WithTTL(c.TTL))
+	options := []raftlock.Option{raftlock.WithTTL(c.TTL), raftlock.WithGrace(0)}
+	if !c.FindSocket {
+		options = append(options, raftlock.WithSocket(c.Socket))
 	}
-	return raftlock.NewClient(raftlock.WithSocket(c.Socket), raftlock.WithTTL(c.TTL))
+	return raftlock.NewClient(options...)
 }

@@ -54,7 +54,7 @@ func startTestAgent(t *testing.T, cmd *exec.Cmd) *testAgent {
 	t.Cleanup(func() { _, _ = in.Close(), cmd.Wait() })
 	line, err := a.out.ReadBytes('\n')
 	mustWork(t, errors.Join(err, json.Unmarshal(line, a)))
-	a.client, err = raftlock.NewClient(raftlock.WithSocket(a.Socket))
+	a.client, err = raftlock.NewClient(raftlock.WithSocket(a.Socket), raftlock.WithGrace(0))
 	mustWork(t, err)
 	t.Cleanup(func() { _ = a.client.Close() })
 	return a

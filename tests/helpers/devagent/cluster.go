@@ -178,7 +178,7 @@ func (c *Cluster) Define(name string, flags ...string) (_ *Member, err error) {
 	if c.config.Policy != "" {
 		m.Flags = append(m.Flags, "--policy-file", c.policyFile())
 	}
-	if m.Client, err = raftlock.NewClient(raftlock.WithSocket(m.Socket)); err != nil {
+	if m.Client, err = raftlock.NewClient(raftlock.WithSocket(m.Socket), raftlock.WithGrace(0)); err != nil {
 		return nil, err
 	}
 	c.members = append(c.members, m)

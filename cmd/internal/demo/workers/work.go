@@ -52,7 +52,7 @@ func Work(ctx context.Context, job Job, out io.Writer) error {
 		return err
 	}
 	for {
-		session, err := raftlock.NewSession(ctx, raftlock.WithSocket(job.Agent), raftlock.WithTTL(ttl))
+		session, err := raftlock.NewSession(ctx, raftlock.WithSocket(job.Agent), raftlock.WithGrace(0), raftlock.WithTTL(ttl))
 		if err != nil {
 			return err
 		}
