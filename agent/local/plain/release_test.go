@@ -99,6 +99,23 @@ func TestReleaseWithATokenOutlastsItsCaller(t *testing.T) {
 	}
 }
 
+// A new leader does not know of the acquire that came after the caller had gone.
+func TestReleaseAfterANewLinkHasOnlyItsToken(t *testing.T) {
+	withCluster(t, func(t *testing.T, s *cluster) {
+		s.grants(5, 7)
+		went := s.c.Position()
+		s.grants(5, 8)
+		s.relink()
+		failed := s.releases(5, Releaser{Departure: func() (uint64, bool) { return went, true }})
+		p := s.proposal()
+		if !p.Unsure {
+			t.Errorf("sent %v, as if its index proved something", p)
+		}
+		s.applied(p, &command.Result{Code: command.Code_CODE_SUPERSEDED})
+		s.wantAbandoned(failed)
+	})
+}
+
 func TestReleaseWithoutATokenIsNotResentAfterItsCallerHasGone(t *testing.T) {
 	for name, event := range map[string]func(*cluster, *linkpb.Propose){
 		"a new link": func(s *cluster, _ *linkpb.Propose) { s.relink() },
