@@ -121,6 +121,8 @@ def test_a_close(agent: Agent, client: raftlock.Client, where: str, leads: bool)
             pool.submit(raftlock.Election(own, name + "/leader").run, work)
             eventually(lambda: seen)
         finalize(where, held, own.close)
+        assert held.lost.wait(30)
+        held.start_release()  # close waits for that if it runs on another thread
         client.lock(name, timeout=30).release()
     assert seen == (["leads", True] if leads else [])
     eventually(lambda: not any(thread.is_alive() for thread in held._session._threads))

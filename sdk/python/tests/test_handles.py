@@ -128,6 +128,8 @@ async def random_life(c, caller, rng):
         for handle, models in things:
             assert handle.valid() == all(model.holds() for model in models)
         assert [c.agent.holder(name) != 0 for name in "ab"] == [taken(name) for name in "ab"]
+    for handle, _ in blocks:  # an open block would keep its lock through close
+        await caller.call(handle, "__exit__", KeyError, KeyError(), None)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -159,6 +161,7 @@ def test_one_of_many_threads_enters(client):
     for thread in threads:
         thread.join()
     assert (len(entered), len(refused), held.valid()) == (1, 7, True)
+    held.release()
 
 
 def test_a_second_campaign_does_not_end_the_block_of_the_first():

@@ -126,8 +126,9 @@ def test_close_from_the_work_ends_the_session_before_the_process_exits(agent, cl
     text = """
 import sys, threading, time, raftlock
 client = raftlock.Client(sys.argv[1], ttl=3600, lease_on_exit=True, grace=30)
-other, closed = client.lock("work/other"), threading.Event()
+closed, others = threading.Event(), []
 def work(term, ended):
+    others.append(client.lock("work/other"))
     client.close()
     closed.set()
     time.sleep(0.2)

@@ -296,9 +296,10 @@ class AsyncClient:
         return await self._call("status", lambda left: self._client.status(timeout=left), timeout)
 
     async def close(self, *, timeout: float | timedelta = GRACE) -> None:
-        """End the sessions, as Client.close does."""
-        if self._client._start_close(timeout, can_await(self._client._sessions.sessions)):
-            await clean_up(lambda: self._client._finish_close(timeout))
+        """Do what Client.close does. That cancels each task that is inside a lock's async with block."""
+        client = self._client
+        if closer := client._start_close(timeout, can_await(client._sessions.sessions), blocks=False):
+            await clean_up(lambda: client._finish_close(closer))
 
     async def __aenter__(self) -> AsyncClient:
         return self

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NoReturn, Self
 from raftlock._checks import check_metadata, ttl_nanos
 from raftlock._clock import SECOND
 from raftlock._core.core import HEARTBEATS_PER_TTL
+from raftlock._core.locking import why_not_held
 from raftlock._core.records import Conversion, Hold, Request
 from raftlock._errors import (
     ForkedError,
@@ -24,6 +25,7 @@ from raftlock._log import log
 from raftlock._own_hold import await_decision
 from raftlock._process import this_process
 from raftlock._proto import session_pb2 as pb
+from raftlock._reentry import Entrant
 from raftlock._session import Session, can_wait
 from raftlock._terms import maximum_nanos
 from raftlock._timeouts import ONE_TRY, is_timeout, time_left, time_limit
@@ -253,6 +255,10 @@ class BaseHandle:
         if self._hold.lost.is_set():
             self.start_release()
 
+    def _note_block(self) -> None:
+        """For an adapter whose with block uses this handle: close then keeps the lock until its release."""
+        self._hold.blocks[self._entry] = Entrant()
+
     def _give_up(self, how: Callable[..., object]) -> None:
         self._session.apply(partial(how, self._hold, entry=self._entry), (self._hold, self._entry))
 
@@ -281,6 +287,8 @@ class BaseHandle:
 
     def _released(self, span: Span, limit: float | None) -> None:
         """Raise the error of the release, if it failed or is not finished."""
+        if self._hold.dismissed is not None:
+            raise why_not_held(self._hold)
         request = self._hold.release
         if request is not None and not request.done.is_set():
             with self._session.mutex:
@@ -493,7 +501,7 @@ def enter(locks: Sequence[BaseHandle]) -> None:
     Only one block can use a handle, because leaving the block releases the lock. A handle in use raises
     InvalidError and changes nothing. Any other error releases the handles, since __exit__ will not run.
     """
-    block = object()
+    block = Entrant()
     try:
         for lock in locks:
             if lock._hold.blocks.setdefault(lock._entry, block) is not block and lock.valid():

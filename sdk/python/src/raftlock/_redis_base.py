@@ -353,6 +353,8 @@ class BaseLock[C: (Client, AsyncClient)]:
         if not acquired:
             raise LockError("Unable to acquire lock within the time specified", self.name)
         self._holds.enter(caller)
+        if (hold := self._holds.of(caller)) is not None and isinstance(hold.grant, Handle):
+            hold.grant._note_block()
         if self.thread_local:
             self._open_blocks.append(self._holds)
 
@@ -449,8 +451,10 @@ class BaseLock[C: (Client, AsyncClient)]:
         with self._errors_of_redis("release", hold):
             if isinstance(grant, Handle):
                 return grant.release()
+            # close does not free a lock with a timeout, so its release must still work.
+            client = Client(self._client._socket) if self._client._closed else self._client
             try:
-                self._client.release(grant.name, grant.owner, token=grant.token)
+                client.release(grant.name, grant.owner, token=grant.token)
             except _NOT_OWNED as err:
                 # "Not held" on a retry, before the deadline, means that the first attempt released the lock.
                 if err.applied != "unknown" or not _left(grant):

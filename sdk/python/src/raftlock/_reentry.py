@@ -11,14 +11,19 @@ _mark: ContextVar[list[int]] = ContextVar("raftlock job")
 
 
 class Entrant:
-    """The code that calls Client.lock now, as far as it can be told from other code of its thread."""
+    """The code that is calling now, as far as it can be told from other code of its thread."""
 
-    __slots__ = ("_job", "_task")
+    __slots__ = ("_job", "_task", "thread")
 
     def __init__(self) -> None:
+        self.thread = threading.current_thread()
         task = running_task()
         self._task = None if task is None else weakref.ref(task)
         self._job = _current_job() if task is None else None
+
+    def is_task(self, task: object) -> bool:
+        """Whether it runs in this task."""
+        return task is not None and self._task is not None and self._task() is task
 
     def excludes(self, caller: Entrant) -> bool:
         """Whether the caller could run beside this one, which holds the lock."""

@@ -43,6 +43,7 @@ from raftlock._wake import Wake
 OUTAGE_WARNING_AFTER = 5
 # For how many seconds, in all, the finalizers at the interpreter's exit wait for a session's agent.
 EXIT_TIMEOUT = 2
+OUTLASTS_GRACE = "the work under lock %r did not return within the grace; the lock stays taken until it does"
 
 # The sessions whose threads run, each with its process and agent. A forked child inherits its parent's.
 _running: dict[Session, tuple[tuple[int, int], str]] = {}
@@ -197,6 +198,17 @@ class Session:
     def start_close(self) -> None:
         """Give up all locks and requests, and tell the agent as soon as possible."""
         self.apply(self.core.close)
+
+    def end_grace(self) -> None:
+        """Call Closing.end_grace, and warn of each lock that is overdue."""
+        with self.mutex:
+            overdue = [(hold.name, hold.state) for hold in self.core.closing.end_grace()]
+        for name, state in overdue:
+            if state is State.HELD:
+                text = OUTLASTS_GRACE
+            else:
+                text = "lock %r was not released within the grace, so close frees it"
+            log_later(WARNING, text, name)
 
     def close(self, timeout: float | None) -> None:
         """End the session and stop its threads.
@@ -371,12 +383,15 @@ class Session:
                 return
             self._warn_of_outage()
             self._warn_of_dropped_handles()
-            if self.abandoned:
+            self.end_grace()
+            with self.mutex:
+                unused = self.core.closing.is_over()
+            if self.abandoned or unused:
                 self.start_close()
                 abandoned_at = abandoned_at or self.core.clock()
                 if self.core.clock() > abandoned_at + self.core.ttls.current:
                     # The agent has not confirmed the end for a whole TTL.
-                    self.stop(SessionEndedError("its client was garbage-collected"))
+                    self.stop(SessionEndedError("its client was closed or garbage-collected"))
 
     def _warn_of_outage(self) -> None:
         with self.mutex:

@@ -17,10 +17,10 @@ from raftlock._errors import NotHeldError
 from raftlock._event import Event
 from raftlock._lock import Lock
 from raftlock._log import log_later
-from raftlock._session import can_wait
+from raftlock._session import OUTLASTS_GRACE, can_wait
 from raftlock._timeouts import time_limit
 
-# The default of how many seconds close and resign wait for the work.
+# The default of how many seconds close and resign wait.
 DEFAULT_GRACE = 5.0
 # After how many seconds there is a warning about work that should have stopped, or whose result still runs.
 OVERDUE_AFTER = 10.0
@@ -152,11 +152,7 @@ class Work:
         with self.lock._session.mutex:
             kept = not self._returned and self.lock._session.core.locking.keep(self.lock._hold)
         if kept:
-            log_later(
-                WARNING,
-                "the work under lock %r did not return within the grace; the lock stays taken until it does",
-                self.lock.name,
-            )
+            log_later(WARNING, OUTLASTS_GRACE, self.lock.name)
         self.over.set()
 
     def _supervise(self) -> None:

@@ -13,7 +13,7 @@ from importlib import metadata
 from typing import Any
 
 from raftlock import AsyncClient, AsyncLock, Client, Lock
-from raftlock._client import _end_sessions
+from raftlock._closing import end_sessions
 from raftlock._lock import GRACE
 
 __all__ = ["Agent"]
@@ -101,13 +101,13 @@ class Agent:
         self._do("reset")
 
     def close_clients(self) -> None:
-        """Reconnect, and close the clients that this object has made."""
+        """Reconnect, and close the clients that this object has made. That frees their locks at once."""
         with contextlib.suppress(RuntimeError):
             self.reconnect()
         while self._clients:
             client = self._clients.pop()
-            client.close()
-            _end_sessions(client._sessions.sessions, GRACE)  # hung work would keep them into the next test
+            client._dismiss_works()
+            end_sessions(client._sessions.sessions, GRACE)
 
     def close(self) -> None:
         """Close the clients, and stop the agent. Calling it again does no harm."""

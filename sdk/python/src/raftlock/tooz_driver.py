@@ -88,6 +88,8 @@ class Lock(locking.Lock):
             )
         super().__enter__(blocking, shared, timeout)  # type: ignore[arg-type]
         self._holds.enter(caller)
+        if (held := self._holds.of(caller)) is not None:
+            held._note_block()
         return self
 
     def __exit__(

@@ -16,6 +16,7 @@ The modules:
     holds.py       the session's locks, their deadlines, and the agent's updates of them
     ttls.py        which TTL may be in force, and how that limits deadlines
     locking.py     acquire, cancel and release, and their answers
+    closing.py     keeps the locks that are in use after the client's close
     converting.py  upgrade, downgrade and changes of metadata
     requests.py    unanswered requests, and locks that must be given back
     backlog.py     acquires that wait until the session has room for more requests

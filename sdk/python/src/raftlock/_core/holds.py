@@ -182,6 +182,8 @@ class Holds:
         if hold.seq in self._requests.holds:
             del self._requests.holds[hold.seq]
         hold.decided.set()
+        if hold.dismissed is not None:
+            hold.dismissed.set()
         on_end, hold.on_end, hold.handle = hold.on_end, None, None
         if on_end is not None:
             on_end()

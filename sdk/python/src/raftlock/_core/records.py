@@ -8,7 +8,7 @@ from raftlock._core.ttls import NEVER
 from raftlock._event import Event
 from raftlock._proto import session_pb2 as pb
 
-# The entry that keeps a lock taken after its handles have become invalid. See Locking.keep.
+# The entry that keeps a lock taken after its handles have become invalid. See Locking.keep and Closing.
 KEPT = sentinel("KEPT")
 
 
@@ -67,7 +67,9 @@ class Hold:
 
         # One entry per unreleased handle: None for the first handle, and a unique object for each re-entry.
         self.entries: tuple[object, ...] = (None,)
-        self.blocks: dict[object, object] = {}  # entry -> the with block that is using that handle
+        self.blocks: dict[object, object] = {}  # entry -> the Entrant whose with block is using that handle
+        # None unless close has made the handles invalid. It is set when the lock is released or ends.
+        self.dismissed: Event | None = None
         # A weak reference to the thread or task that took the lock, and may enter it again.
         self.owner: Callable[[], object] | None = None
         self.entrants: dict[object, object] = {}  # entry -> the Entrant that got that handle from Client
@@ -91,6 +93,10 @@ class Hold:
     def deadline(self) -> int:
         """The holder deadline: the end of the lease, or of hold_at_most if that is earlier."""
         return min(self.lease_end, self.stop_at)
+
+    def is_held_by(self, entry: object) -> bool:
+        """Whether the handle with this entry is valid, provided that the deadline has not passed."""
+        return self.state is State.HELD and entry in self.entries and self.dismissed is None
 
     def revocation(self) -> str:
         """Describe who revoked the lock and why, if the agent reported that."""
