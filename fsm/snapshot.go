@@ -314,10 +314,15 @@ func (in *checksumReader) format() (int, error) {
 			return format, nil
 		}
 	}
-	if bytes.HasPrefix(line, []byte(snapshotMagic)) {
+	switch rest, ours := bytes.CutPrefix(line, []byte(snapshotMagic)); {
+	case !ours:
+		return 0, fmt.Errorf("%w: RaftLock did not write it", ErrSnapshot)
+	case rest[1] == '\r':
+		return 0, fmt.Errorf("%w: it is damaged, because its line ends were converted, as by ssh -t or kubectl exec -t: copy it again in binary form", ErrSnapshot)
+	case '1' <= rest[0] && rest[0] <= '9' && (rest[1] == '\n' || '0' <= rest[1] && rest[1] <= '9'):
 		return 0, fmt.Errorf("%w: a later version of RaftLock wrote it", ErrSnapshot)
 	}
-	return 0, fmt.Errorf("%w: RaftLock did not write it", ErrSnapshot)
+	return 0, fmt.Errorf("%w: its first line is damaged: %q", ErrSnapshot, line)
 }
 
 func (in *checksumReader) record() (kind byte, payload []byte, err error) {
