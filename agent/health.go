@@ -37,6 +37,9 @@ func (a *Agent) Problems() finding.List {
 
 // whyNoCluster says what an agent without a cluster is waiting for.
 func (a *Agent) whyNoCluster(boot membership.Status, host finding.List) string {
+	if awaits := a.recovery.AwaitsStandbys(a.nameOf); awaits != nil {
+		return awaits.Text
+	}
 	doing := strings.Join(append([]string{boot.Doing}, boot.Of...), " ")
 	if boot.List != "" {
 		doing += " (list " + boot.List + " of " + boot.Founder + ")"

@@ -104,6 +104,7 @@ var (
 	NoClusterSeveral      = NoCluster.or("sees more than one cluster, and joins none of them:", "")
 	NoClusterRecovered    = NoCluster.or("sees a cluster and another one that was made from it, and joins none of them, because these agents may still reach a leader of the old one:", "")
 	NoClusterReturning    = NoCluster.or("returning to its cluster", "")
+	NoClusterStandby      = NoCluster.or("waiting up to {seconds} s for the standby {agents}, which may have been recovered while this only voter was away", "")
 	NoClusterForTenant    = NoCluster.or("looking for the leader", "")
 	// Without this hint, the operator might start more new agents or change --initial, and get a second cluster.
 	FindsNobody = NoCluster.or("sees no other agent: if the cluster exists already, check that --join names a host of it that runs", "")
@@ -464,7 +465,7 @@ var (
 	TenantsCluster   = row(Row{
 		Code: "tenants_cluster", Severity: Outlook, Manual: "docs/tenants-manage.md#restore-a-backup",
 		Text: "a sidecar of {tenant} is refused, because it belongs to the cluster {cluster}",
-		Cure: "if this cluster was restored to replace that one, name it in --tenants-former-clusters",
+		Cure: "if this cluster is to replace that one, restore that one's backup; if that does not help, name it in --tenants-former-clusters",
 	})
 	TenantsPins = row(Row{
 		Code: "tenants_pins", Severity: Outlook, Manual: "docs/tenants-manage.md#rotate-the-certificate",

@@ -151,16 +151,13 @@ func (s *tenantSite) restore(p *procedure) {
 	s.server.Kill()
 	s.must(os.RemoveAll(s.path(s.server.name)))
 
-	p.see(s.server.shell)
-	s.server.add("sidecar.yaml", p.yaml())
 	s.server.start()
-	s.server.sees("raftlock status", `healthy: yes...is refused, because it belongs to the cluster "a3d90c57..."...`)
+	s.server.sees("raftlock status", `healthy: yes...is refused, because it belongs to the cluster ...`)
 
 	// Nobody holds a lock, so --now is safe. The agent exits, and the test starts it as systemd would.
 	devagent.Run(s.t, s.server.shell(strings.TrimSpace(p.next("sh").text)+" --yes --now > restore.log 2>&1"))
 	s.server.sees(fmt.Sprintf("kill -0 %d || echo exited", s.server.PID()), "...exited")
 	s.server.start()
-	s.server.sees("cat restore.log", "...tenants-former-clusters a3d90c57......")
 	s.server.sees("raftlock members --tenant shop", "...\nshop/web ...")
 	s.shop.sees("raftlock run report -- echo it works", "it works")
 }

@@ -3,7 +3,7 @@
 // agent ever does it by itself.
 //
 // The new cluster, the *child*, starts from a surviving agent's state ([Recovery.Recover]) or from
-// a backup ([Recovery.Restore]). The old cluster is its *parent*. The child has a new id, and a
+// a backup ([Recovery.Restore]). The old cluster is its *parent*, and so is the backup's. The child has a new id, and a
 // new Raft server as its only voter. A returning voter of the parent cannot join it by accident,
 // because agents of other clusters are refused. Tokens continue far above any that the state, the
 // reachable agents or the administrator know of.
@@ -32,7 +32,8 @@
 // learns from gossip or other Raft members. It then does not start Raft, because enough such
 // voters could revive the parent and cause a split brain. An administrator decides:
 // [Recovery.Follow] moves the voter to the child, and [Recovery.Disown] keeps the parent. Gossip
-// alone stops no working cluster: if the parent has a leader, its voters start normally.
+// alone stops no working cluster: if the parent has a leader, its voters start normally. A sole voter would lead before it
+// hears of a child, so it waits for its standbys ([Recovery.AwaitStandbys]).
 //
 // # The parent stops
 //
@@ -43,7 +44,7 @@
 //
 // A child that answers with a leader becomes a *successor*, and the parent's agents stop their Raft
 // servers ([Recovery.Obey]). Without those the parent has no leader, so it grants and renews
-// nothing, and its state stays as it is. Disown makes them start again.
+// nothing, and its state stays as it is. Its holders are told to stop. Disown makes the servers start again.
 //
 // A disowned cluster stops in the same way when the kept one answers with a leader, and so does one of
 // two children of the same parent. Disown can keep either. The cluster that goes on raises its tokens

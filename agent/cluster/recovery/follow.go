@@ -50,6 +50,9 @@ func (r *Recovery) Follow(ctx context.Context, clusterID string) (string, error)
 	if !slices.ContainsFunc(r.askAll(ctx, r.places(clusterID), survey()), func(a answer) bool { return a.ClusterId == clusterID }) {
 		return "", refuse("no agent of cluster %s answers: start one, or look at the network", clusterID)
 	}
+	if r.Stopped() {
+		r.reportTokens(ctx) // the answer may have been the first, and Obey would be too late
+	}
 	return clusterID, r.follow(own, clusterID, false, true)
 }
 

@@ -211,7 +211,7 @@ func recoveryOn(t *testing.T, d Disk) *Recovery {
 		ClusterID: func() string { return "old" }, Reached: func() bool { return false }, LeaseLeft: func() time.Duration { return 0 },
 		Network: alone{}, Gossip: alone{}, Raft: alone{}, Disk: d,
 		Clock: func() time.Duration { return 0 }, Wall: time.Now, Rand: rand.Reader,
-		Stop: func(error) {}, Log: slog.New(slog.DiscardHandler),
+		Stop: func(error) {}, Replaced: func(bool) {}, LeaseRuns: func() bool { return false }, Log: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -228,9 +228,10 @@ func (alone) Address(string) (string, bool) { return "", false }
 func (alone) Ask(context.Context, string, *linkpb.Question) (*linkpb.Answer, error) {
 	return nil, errors.New("nobody is there")
 }
-func (alone) Node() *consensus.Node       { return nil }
-func (alone) Start(string) error          { return nil }
-func (alone) Outrank()                    {}
-func (alone) Stop() error                 { return nil }
-func (alone) Servers() []consensus.Server { return nil }
-func (alone) Term() *linkpb.TermAnswer    { return &linkpb.TermAnswer{} }
+func (alone) Node() *consensus.Node            { return nil }
+func (alone) Start(string) error               { return nil }
+func (alone) StoredState() (*fsm.State, error) { return fsm.New(), nil }
+func (alone) Outrank()                         {}
+func (alone) Stop() error                      { return nil }
+func (alone) Servers() []consensus.Server      { return nil }
+func (alone) Term() *linkpb.TermAnswer         { return &linkpb.TermAnswer{} }

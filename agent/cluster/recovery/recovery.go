@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link/linkpb"
 )
@@ -34,6 +35,10 @@ type Config struct {
 	// LeaseLeft returns for how long a process of this host may still rely on a lock, as far as
 	// this agent knows.
 	LeaseLeft func() time.Duration
+	// LeaseRuns reports whether a process of this host relies on a lease that a leader would have to renew.
+	LeaseRuns func() bool
+	// Replaced is told, again and again, whether this agent's cluster has stopped for another. It must be quick.
+	Replaced func(bool)
 	// ForeignTargets returns the join targets that answer, but share no key with this agent, with
 	// the reasons. Nil: there are none.
 	ForeignTargets func() (found []string, complete bool)
@@ -76,6 +81,8 @@ type Raft interface {
 	Start(clusterID string) error
 	// Outrank makes the server propose the command of Outranking, if it leads.
 	Outrank()
+	// StoredState reads the state from the disk, while the server does not run.
+	StoredState() (*fsm.State, error)
 }
 
 // Recovery runs one agent's side of a recovery. See the package comment.
@@ -92,6 +99,8 @@ type Recovery struct {
 	withheld atomic.Bool
 	// childLeads is true if a child had a leader when WatchRivals last looked.
 	childLeads atomic.Bool
+	// awaited has the standbys that AwaitStandbys waits for. It is nil at other times.
+	awaited atomic.Pointer[[]consensus.Server]
 
 	// Each of these is a cluster id, or "". See RivalFound and HearRival.
 	rivalFound, rivalHeard atomic.Value

@@ -3,7 +3,6 @@ package recovery
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
@@ -19,7 +18,8 @@ const (
 )
 
 // WatchRivals looks for a rival while this agent leads, and logs the rival that this agent has heard of. A Raft member that
-// waits because of a child looks too, so that it knows that cluster's tokens and leases. WatchRivals returns nil
+// waits because of a child looks too, so that it knows that cluster's tokens and leases. So does any other agent that has
+// no leader and knows of a child, until it has stopped, because no leader will tell it. WatchRivals returns nil
 // when ctx ends. It is no part of Watch, because its questions can be slow, and leaderless relies on that loop's pace.
 func (r *Recovery) WatchRivals(ctx context.Context) error {
 	var logged time.Time
@@ -32,7 +32,8 @@ func (r *Recovery) WatchRivals(ctx context.Context) error {
 		case <-chore.After(rivalInterval):
 		}
 		heard, _ := r.rivalHeard.Load().(string)
-		if r.leaderless() >= rivalInterval {
+		leaderless := r.leaderless() >= rivalInterval
+		if leaderless {
 			heard = ""
 		}
 		// If this agent is elected, it repeats what the last leader has said, until it has looked itself.
@@ -42,6 +43,8 @@ func (r *Recovery) WatchRivals(ctx context.Context) error {
 			found = looked
 		} else if r.withheld.Load() {
 			looked = r.findRival(ctx, relatives())
+		} else if leaderless && r.knownChild() != "" && !r.Stopped() {
+			r.findRival(ctx, relatives())
 		}
 		r.rivalFound.Store(found)
 		r.childLeads.Store(r.isChild(looked))
@@ -105,7 +108,7 @@ func (r *Recovery) relatives() (places []string) {
 	own := r.cfg.ClusterID()
 	for _, m := range r.cfg.Gossip.Members() {
 		// A leader is among the agents that run Raft. A voter that waits for an administrator publishes no server id.
-		if related(own, m.ClusterID) && !m.Dead && !m.NoRaft && m.ServerID != "" && len(places) < askedMax {
+		if membership.Related(own, m.ClusterID) && !m.Dead && !m.NoRaft && m.ServerID != "" && len(places) < askedMax {
 			places = append(places, m.Address)
 		}
 	}
@@ -118,7 +121,7 @@ func (r *Recovery) findRival(ctx context.Context, places []string) (rival string
 	own := r.cfg.ClusterID()
 	var rivals []string
 	for _, a := range r.askAll(ctx, places, survey()) {
-		if a.leads() && related(own, a.ClusterId) { // another agent may have got the address
+		if a.leads() && membership.Related(own, a.ClusterId) { // another agent may have got the address
 			rivals = append(rivals, a.ClusterId)
 		}
 	}
@@ -129,10 +132,4 @@ func (r *Recovery) findRival(ctx context.Context, places []string) (rival string
 		}
 	}
 	return rival
-}
-
-// related reports whether two different clusters go back to the same founding.
-func related(own, other string) bool {
-	founded, _, _ := strings.Cut(own, "-") // see membership.ChildID
-	return other != own && (other == founded || membership.Descends(other, founded))
 }

@@ -18,7 +18,7 @@ import (
 // a child, or of two with equally many recoveries, the one with the higher id. A later disown here overrides each of these.
 func (r *Recovery) noteAnswer(a *linkpb.Answer) {
 	own := r.cfg.ClusterID()
-	if !(answer{Answer: a}).leads() || !related(own, a.ClusterId) {
+	if !(answer{Answer: a}).leads() || !membership.Related(own, a.ClusterId) {
 		return
 	}
 	other := successorOf(a, stageLeads)
@@ -29,9 +29,6 @@ func (r *Recovery) noteAnswer(a *linkpb.Answer) {
 	case membership.Generation(other.ID) == membership.Generation(own) && other.ID > own:
 	default:
 		return
-	}
-	if r.successors().with(other).stops(other.ID) && r.cfg.Raft.Node() != nil {
-		r.learn(successorOf(r.answerHere(), 0)) // for hearStopped: a stopped server cannot read its tokens
 	}
 	r.learn(other)
 }
@@ -49,13 +46,15 @@ func (r *Recovery) stoppedBy() string {
 // Stopped reports whether this agent's Raft server must not run, because a child has had a leader.
 func (r *Recovery) Stopped() bool { return r.stoppedBy() != "" }
 
-// Obey acts on what this agent learns of successors: it stops the Raft server, saves the news, and starts the server
-// again after a disown. The agent itself keeps running, so that its status says what to do. Obey returns an error if
+// Obey acts on what this agent learns of successors: it tells this host's holders, stops the Raft server, saves the
+// news, reports the tokens, and starts the server again after a disown. The agent itself keeps running, so that its status says what to do. Obey returns an error if
 // the agent must stop, and nil when ctx ends.
 func (r *Recovery) Obey(ctx context.Context) error {
 	suspended := false // the server ran until Obey stopped it
 	unsaved := false   // the last save has failed
+	reported := false  // the tokens were reported since the stop
 	for {
+		r.cfg.Replaced(r.Stopped())
 		if child := r.stoppedBy(); child != "" && r.cfg.Raft.Node() != nil {
 			r.cfg.Log.Error("a recovery has replaced this cluster", key.Cluster, child, "advice", finding.Sentence(r.replacedBy(child)))
 			suspended = true
@@ -76,6 +75,11 @@ func (r *Recovery) Obey(ctx context.Context) error {
 				return err
 			}
 		}
+		if !r.Stopped() {
+			reported = false
+		} else if !reported {
+			reported = r.reportTokens(ctx)
+		}
 		r.cfg.Raft.Outrank()
 
 		var again <-chan time.Time
@@ -89,6 +93,22 @@ func (r *Recovery) Obey(ctx context.Context) error {
 		case <-again:
 		}
 	}
+}
+
+// reportTokens tells the cluster for which this one has stopped how high the tokens on this agent's disk are (see
+// hearStopped). Every later question repeats that. It returns false if this agent is no member that is held back.
+func (r *Recovery) reportTokens(ctx context.Context) bool {
+	if !r.withheld.Load() {
+		return false
+	}
+	state, err := r.cfg.Raft.StoredState()
+	if err != nil {
+		r.cfg.Log.Warn("cannot read this cluster's tokens, so the recovered cluster's may stay below them", key.Error, err)
+		return true
+	}
+	r.learn(successor{ID: r.cfg.ClusterID(), LastNumber: state.LastNumber(), LeadSeconds: state.LeadSeconds()})
+	r.askAll(ctx, r.relatives(), survey())
+	return true
 }
 
 // saveSuccessors puts all that this agent knows on its disk.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/link/linkpb"
@@ -126,7 +127,7 @@ func (r *Recovery) Hear(told *linkpb.Successors) {
 	}
 	var news []successor
 	for _, s := range told.Successors {
-		if related(told.Parent, s.ClusterId) && len(s.ClusterId) <= idBytesMax {
+		if membership.Related(told.Parent, s.ClusterId) && len(s.ClusterId) <= idBytesMax {
 			news = append(news, successor{s.ClusterId, s.Stage, s.Round, s.LastNumber, s.TokenLeadSeconds, time.Duration(s.LongestTtlNanos)})
 		}
 	}
@@ -139,7 +140,7 @@ func (r *Recovery) hearStopped(told *linkpb.Successors) {
 	if theirs == nil || len(theirs.ClusterId) > idBytesMax {
 		return
 	}
-	if own := r.cfg.ClusterID(); related(own, theirs.ClusterId) && entry(told, own).GetStage() == stageLeads {
+	if own := r.cfg.ClusterID(); membership.Related(own, theirs.ClusterId) && entry(told, own).GetStage() == stageLeads {
 		r.learn(successor{ID: theirs.ClusterId, LastNumber: theirs.LastNumber, LeadSeconds: theirs.TokenLeadSeconds})
 	}
 }

@@ -133,13 +133,30 @@ func New(cfg Config) *Server {
 // so the log counts as verified only after it has caught up with a fresh report.
 func (s *Server) Start(clusterID string) error { return s.start(clusterID, true, nil) }
 
-// StartFirst is Start for one of the cluster's first voters. Empty stores then mean a first start,
-// not lost data. The server waits for Found, or for the log from the bootstrapping agent.
-func (s *Server) StartFirst(clusterID string) error { return s.start(clusterID, false, nil) }
+// StartUnlessSole is Start for an agent that has just started. If the stores show this server as the only voter, and it
+// has standbys, it returns those instead of starting.
+//
+// added is false for one of the cluster's first voters. Empty stores then mean a first start, not lost data. The
+// server waits for Found, or for the log from the bootstrapping agent.
+func (s *Server) StartUnlessSole(clusterID string, added bool) (standbys []consensus.Server, err error) {
+	err = s.open(clusterID, added, nil, func(known []consensus.Server, end consensus.LogEnd) bool { // only a sole voter asks
+		standbys = known
+		return len(standbys) > 0 || s.outgrown(known, end)
+	})
+	if len(standbys) > 0 {
+		return standbys, nil
+	}
+	return nil, err
+}
 
 // start starts the server. added is true if a leader added it to an existing cluster. record, if
 // not nil, runs after the stores are opened and before Raft uses them; its error aborts the start.
 func (s *Server) start(clusterID string, added bool, record func() error) error {
+	return s.open(clusterID, added, record, s.outgrown)
+}
+
+// open is start with its own consensus.Config.Outgrown.
+func (s *Server) open(clusterID string, added bool, record func() error, outgrown func([]consensus.Server, consensus.LogEnd) bool) error {
 	s.changing <- struct{}{}
 	defer func() { <-s.changing }()
 	if s.stores != nil {
@@ -159,7 +176,7 @@ func (s *Server) start(clusterID string, added bool, record func() error) error 
 	s.clusterID, s.joins = clusterID, record != nil // consensus may ask other voters before Open returns
 	s.mu.Unlock()
 	cfg := s.cfg.Consensus
-	cfg.ClusterID, cfg.Added, cfg.Led, cfg.Outgrown = clusterID, added, record != nil, s.outgrown
+	cfg.ClusterID, cfg.Added, cfg.Led, cfg.Outgrown = clusterID, added, record != nil, outgrown
 	cfg.Transport, cfg.Logs, cfg.Stable, cfg.Snapshots = s.cfg.Transport(cfg.ServerID), stores.Logs, stores.Stable, stores.Snapshots
 	cfg.Asker, cfg.Lead, cfg.LeaderApplied, cfg.Changes = s, s.lead, s.cfg.Link.LeaderApplied, s.changes
 	cfg.Space = s.cfg.Space

@@ -33,7 +33,7 @@ type TenantPort struct {
 }
 
 // clusterIDForm matches the id of a cluster, also of a recovered one.
-var clusterIDForm = regexp.MustCompile(`^[0-9a-f]{32}(-[0-9]+-[0-9a-f]{8})?$`)
+var clusterIDForm = regexp.MustCompile(`^[0-9a-f]{32}(-[0-9]+-[0-9a-f]{8}([0-9a-f]{16})?)?$`)
 
 // validateTenantPort checks the options, and that the files can be loaded.
 func (o Options) validateTenantPort(bad complain) {

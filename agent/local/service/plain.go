@@ -248,6 +248,9 @@ func (s *API) Renew(ctx context.Context, q *api.RenewRequest) (*api.RenewRespons
 		s.a.Plain().ExplainRefusedRenewal(q.Lock, q.Owner, q.Token)
 		return nil, err
 	}
+	if q.Token != 0 { // a script that has just booted may try a renewal too, but knows no token
+		s.a.Sessions().NotePlainRenewal()
+	}
 	defer s.pace(ctx, s.gatesOf(identity).renewals, q.Lock)()
 	ctx, cancel := Bounded(ctx)
 	defer cancel()

@@ -141,7 +141,7 @@ func (s *session) reportHold(e *entry, now time.Duration) {
 		return
 	}
 	s.unreported[e.seq] = e
-	if s.attachment.pending() || s.unbound {
+	if s.attachment.pending() || s.unbound || s.host.replaced {
 		return
 	}
 	if !s.lease.hasTimeForGrant(now) {

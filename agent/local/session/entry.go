@@ -23,6 +23,8 @@ type entry struct {
 	// with its grant, until the release is applied.
 	lost bool
 	revocation
+	// forced is true if the revocation is in the log. Host.SetReplaced revokes without it.
+	forced bool
 	token  uint64
 	former uint64 // the token before the last convert; 0: there was none
 	mode   command.Mode
@@ -93,7 +95,7 @@ func (e *entry) note(st *command.Standing) {
 	if e.token != st.Token {
 		e.former, e.token = e.token, st.Token
 	}
-	e.mode, e.permit = st.Mode, st.Permit
+	e.mode, e.permit, e.forced = st.Mode, st.Permit, e.forced || st.Revoked
 	if st.Asked || st.Revoked {
 		e.asked, e.by, e.why = st.Asked, st.By, st.Reason
 	}

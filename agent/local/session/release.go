@@ -53,9 +53,9 @@ func (s *session) releaseWithoutSequence(c *command.Command, t *api.Trace) {
 	if held := s.entries[q.Hold]; held != nil && held.isNamedBy(q.Token) {
 		if !q.Lost && !held.lost && room {
 			s.beginRelease(k, held, &entry{cmd: c, lock: held.lock}, t)
-			if held.revoked {
+			if held.forced {
 				// Propose a cancel instead, because the state machine would record the release of a
-				// revoked hold as forced.
+				// revoked hold as forced. A cancel ends the minimum time, as a force-release does.
 				c = &command.Command{Kind: &command.Command_Cancel{Cancel: &command.Cancel{Target: q.Hold}}}
 			}
 		}

@@ -1,0 +1,112 @@
+package sim
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlock/raftlock/api/health"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+)
+
+// soleVoterStory runs f on a cluster with one voter, two standbys and two forwarders.
+func soleVoterStory(t *testing.T, f func(c *Cluster, voter *Member)) {
+	t.Helper()
+	story(t, func(c *Cluster) {
+		c.waitStandbys()
+		time.Sleep(5 * time.Second)
+		f(c, c.Voters[0])
+	}, func(cfg *ClusterConfig) { cfg.Voters, cfg.Candidates = 1, 2 })
+}
+
+// The voter, a forwarder and one standby lose power, and the other standby is recovered. The three boot together, and
+// reach the recovered cluster only 12 s later. The old voter grants nothing.
+func TestStorySoleVoterAwaitsItsStandby(t *testing.T) {
+	soleVoterStory(t, func(c *Cluster, voter *Member) {
+		c.Checks.blind()
+		left, lost := c.Candidates[0], []*Member{voter, c.Forwarders[0], c.Candidates[1]}
+		var hosts []*Host
+		for _, m := range lost {
+			m.Host.PowerOff()
+			hosts = append(hosts, m.Host)
+		}
+		c.leaderless()
+		c.recoverAt(left)
+		undo := c.W.Net.Partition(hosts)
+		for _, m := range lost {
+			c.hideFrom(m, left, c.Forwarders[1])
+			m.Host.Restart()
+		}
+		for i := range 300 {
+			time.Sleep(100 * time.Millisecond)
+			if voter.node() != nil {
+				c.Fatal("the old voter runs Raft")
+			}
+			if i == 120 {
+				says := health.Doing(voter.Agent().Problems())
+				if !strings.Contains(says, "for the standby "+left.Host.Name) || strings.Contains(says, lost[2].Host.Name) {
+					c.Fatal("the voter says %q, want the standby that has not answered", says)
+				}
+				undo()
+			}
+		}
+		c.stayStopped(voter)
+	})
+}
+
+// The wait costs nothing while the standbys answer, and 15 s if one is down.
+func TestStorySoleVoterStartsWithoutItsStandby(t *testing.T) {
+	soleVoterStory(t, func(c *Cluster, voter *Member) {
+		restart := func(least, most time.Duration) {
+			voter.Host.PowerOff()
+			voter.Host.Restart()
+			began := time.Now()
+			c.Wait(most, "voter that runs Raft", func() bool { return voter.node() != nil })
+			if waited := time.Since(began); waited < least {
+				c.Fatal("the voter has waited %v, want %v", waited, least)
+			}
+			c.WaitLeader(time.Minute)
+		}
+		restart(0, time.Second)
+		c.Candidates[1].Host.PowerOff()
+		restart(15*time.Second, 18*time.Second)
+	})
+}
+
+// A standby is down, and the voter's agent restarts. Leases of 10 s on its host survive.
+func TestStorySoleVoterKeepsRunningLeases(t *testing.T) {
+	const ttl = 10 * time.Second
+	t.Run("session", func(t *testing.T) {
+		soleVoterStory(t, func(c *Cluster, voter *Member) {
+			held := c.lock(c.open(voter, "holder", ttl), "x")
+			c.Candidates[0].Host.PowerOff()
+			voter.Host.Crash()
+			voter.Host.Restart()
+			time.Sleep(3 * ttl)
+			if !held.Valid() {
+				c.Fatal("the holder has lost its lock")
+			}
+		})
+	})
+	t.Run("plain", func(t *testing.T) {
+		soleVoterStory(t, func(c *Cluster, voter *Member) {
+			got, err := c.plainAPI(voter).Acquire(context.Background(), &api.AcquireRequest{Lock: "x", Owner: "curl", TtlNanos: new(uint64(ttl))})
+			c.must("acquire", err)
+			c.Candidates[0].Host.PowerOff()
+			voter.Host.Crash()
+			voter.Host.Restart()
+			time.Sleep(time.Second)
+			renew := func(token uint64) error {
+				ctx, cancel := context.WithTimeout(context.Background(), 4*time.Second)
+				defer cancel()
+				_, err := c.plainAPI(voter).Renew(ctx, &api.RenewRequest{Lock: "x", Owner: "curl", Token: token})
+				return err
+			}
+			if renew(0); voter.node() != nil {
+				c.Fatal("a renewal without a token has ended the wait")
+			}
+			c.must("renew", renew(got.Lock.Token))
+		})
+	})
+}
