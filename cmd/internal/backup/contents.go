@@ -3,6 +3,7 @@ package backup
 import (
 	"encoding/hex"
 	"io"
+	"iter"
 	"time"
 
 	"github.com/raftlock/raftlock/fsm"
@@ -26,6 +27,8 @@ type Contents struct {
 	Sessions int `json:"sessions"`
 	// Locks are the locks that were held, sorted by name.
 	Locks []raftlock.LockInfo `json:"locks"`
+	// Returning says for how long a restore brings each hold back, the longest first.
+	Returning []Returning `json:"-"`
 }
 
 // Read reads a whole backup. If the backup is invalid, the error wraps ErrDamaged.
@@ -44,16 +47,27 @@ func Read(from io.Reader) (*Contents, error) {
 		}
 		return true
 	})
-	view, after := s.View(), ""
-	for {
-		page, next := view.List(fsm.Filter{After: after})
-		for _, l := range page {
-			c.Locks = append(c.Locks, lockInfo(l, view))
+	c.Returning = returning(s)
+	view := s.View()
+	for l := range locksOf(view) {
+		c.Locks = append(c.Locks, lockInfo(l, view))
+	}
+	return c, nil
+}
+
+// locksOf yields the held locks, sorted by name.
+func locksOf(view *fsm.View) iter.Seq[fsm.LockInfo] {
+	return func(yield func(fsm.LockInfo) bool) {
+		for page, next := view.List(fsm.Filter{}); ; page, next = view.List(fsm.Filter{After: next}) {
+			for _, l := range page {
+				if !yield(l) {
+					return
+				}
+			}
+			if next == "" {
+				return
+			}
 		}
-		if next == "" {
-			return c, nil
-		}
-		after = next
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -190,6 +191,9 @@ func TestSnapshotRestore(t *testing.T) {
 		"nobody says yes": {[]string{file}, works, 64, "backup:           cluster c0ffee, up to log index 7, locks held: 1\npresent cluster:  new, with the agents n1, n2\nwill be lost:     locks held in the present cluster: 2\n", "pass --yes", ""},
 		"done":            {[]string{file, "--yes"}, works, 0, "a new cluster was made: lost-1-5a5a5a5a\nthese hosts follow: n2\n", "waits 30s for the last lease", done},
 		"for a script":    {[]string{file, "--yes", "--json"}, works, 0, `"cluster_id": "lost-1-5a5a5a5a"`, "", done},
+		"a drill":         {[]string{file}, works, 64, mayStillRun + "\n" + stopsTheOld, "", ""},
+		"locks return":    {[]string{file}, works, 64, "  db: 1m0s of its lease; raftlock admin force-release --now --yes --token 1 db\n", "", ""},
+		"locks in JSON":   {[]string{file, "--yes", "--json"}, works, 0, `"free_with": "raftlock admin force-release --now --yes --token 1 db"`, "", done},
 		"longer leases":   {[]string{file}, works, 64, "waits at least 31s for their holders.\n" + unknownLeases, "", ""},
 		"a copy is left":  {[]string{file}, lost, 64, "n1 still has a copy of the locks. To keep it, run raftlock admin recover there", "", ""},
 		"refused":         {[]string{file, "--yes"}, &raftlockv1.RecoverResponse{Refusal: "n3 does not answer"}, 75, "", "raftlock: n3 does not answer\n", ""},
@@ -210,6 +214,44 @@ func TestSnapshotRestore(t *testing.T) {
 	}
 }
 
+// A restore names each lock with the longer of its two times, and counts the age of a minimum time.
+func TestRestoreNamesTheLocks(t *testing.T) {
+	take := func(lock, owner string, ttl time.Duration, terms *command.Terms) *command.Command {
+		return &command.Command{Kind: &command.Command_PlainTake{PlainTake: &command.PlainTake{
+			Acquire: &command.PlainAcquire{Owner: owner, Lock: lock, TtlNanos: uint64(ttl), Identity: "uid:1"}, Terms: terms,
+		}}}
+	}
+	shared, permit := &command.Terms{Mode: command.Mode_MODE_SHARED}, &command.Terms{Mode: command.Mode_MODE_PERMIT, Permits: 2}
+	further := []*command.Command{
+		{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: command.VersionTicks}}},
+		take("nightly report", "cron", time.Second, &command.Terms{LeastNanos: uint64(time.Hour)}),
+		{Kind: &command.Command_PlainRelease{PlainRelease: &command.PlainRelease{Owner: "cron", Lock: "nightly report", Token: 2}}},
+		take("-docs", "ann", 20*time.Second, shared), take("-docs", "ben", 40*time.Second, shared),
+		take("printer", "ann", 30*time.Second, permit), take("printer", "ben", 10*time.Second, permit),
+	}
+	for range 32 { // the first two prove no time
+		further = append(further, &command.Command{Kind: &command.Command_Tick{Tick: &command.Tick{}}})
+	}
+	for i := range returningNamedMax {
+		further = append(further, take(fmt.Sprint("short", i), "ann", 5*time.Second, &command.Terms{}))
+	}
+	contents, err := backup.Read(bytes.NewReader(aBackup(t, further...)))
+	var out strings.Builder
+	if err = errors.Join(err, printReturning(&out, contents.Returning)); err != nil {
+		t.Fatal(err)
+	}
+	const first = `
+  nightly report: 59m0s of its minimum time; raftlock admin force-release --now --yes --token 2 'nightly report'
+  db: 1m0s of its lease; raftlock admin force-release --now --yes --token 1 db
+  -docs: 40s of its lease; raftlock admin force-release --now --yes --token 3 -- -docs
+  printer: 30s of its lease; raftlock admin force-release --now --yes --token 4 printer
+  printer: 10s of its lease; raftlock admin force-release --now --yes --token 5 printer
+`
+	if got := out.String(); !strings.Contains(got, first) || !strings.Contains(got, "and 5 more, for at most 5s") {
+		t.Errorf("got\n%s", got)
+	}
+}
+
 func TestSnapshotInspectRefuses(t *testing.T) {
 	good := aBackup(t)
 	dir := t.TempDir()
@@ -224,6 +266,10 @@ func TestSnapshotInspectRefuses(t *testing.T) {
 		"foreign":        {[]byte("PK\x03\x04 some archive"), "RaftLock did not write it"},
 		"gzipped":        {[]byte("\x1f\x8b\x08\x00"), "if it is compressed, decompress it first"},
 		"of the future":  {[]byte("raftlock fsm 9\nand so on"), "a later version of RaftLock wrote it"},
+		"line ends":      {bytes.ReplaceAll(good, []byte("\n"), []byte("\r\n")), "it is damaged, because its line ends were converted"},
+		"only CR":        {bytes.ReplaceAll(good, []byte("\n"), []byte("\r")), "it is damaged, because its line ends were converted"},
+		"no line ends":   {bytes.ReplaceAll(good, []byte("\n"), nil), "its first line is damaged"},
+		"no format":      {[]byte("raftlock fsm \x00\nand so on"), "its first line is damaged"},
 		"empty":          {nil, "ended early"},
 		"does not exist": {nil, "no such file"},
 	} {
