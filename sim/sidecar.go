@@ -25,7 +25,7 @@ const (
 
 // honestEntry returns the honest tenant's line in the tenants file.
 func honestEntry(requestsPerSecond int) string {
-	return fmt.Sprintf("  %s: {tokens: [%q], locks: [lock, burst, %s, %s, %s], quotas: {requests-per-second: %d}}\n",
+	return fmt.Sprintf("  %s: {tokens: [%q], locks: [lock, burst, %s, %s, %s], confirm-first-prefix: lock, quotas: {requests-per-second: %d}}\n",
 		honestTenant, tenants.Hash(honestToken), keptLock, mixedPrefix, sharedLock, requestsPerSecond)
 }
 

@@ -151,7 +151,11 @@ func (e *editing) file() string {
 	text := "tenants:\n"
 	for _, x := range e.teams {
 		if !x.removed {
-			text += fmt.Sprintf("  %s: {tokens: [%q], locks: [%s]}\n", x.Name, tenants.Hash(x.token), strings.Join(x.Prefixes, ", "))
+			confirmation := ""
+			if x.Prefixes[0] == x.first && x.first != x.Name+"/" { // a renamed team keeps its prefix
+				confirmation = ", confirm-first-prefix: " + x.first
+			}
+			text += fmt.Sprintf("  %s: {tokens: [%q], locks: [%s]%s}\n", x.Name, tenants.Hash(x.token), strings.Join(x.Prefixes, ", "), confirmation)
 		}
 	}
 	return text

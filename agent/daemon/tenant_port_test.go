@@ -69,7 +69,7 @@ func TestCheckKnowsTheFormerFirstPrefixes(t *testing.T) {
 	d.closeOpened()
 	for _, step := range []struct{ entry, want string }{
 		{"locks: [a/, shop/], confirm-first-prefix: a/", "<nil>"},
-		{"locks: [a/, shop/]", `changes from "shop/" to "a/"`}, // the check before has stored nothing
+		{"locks: [a/]", `changes from "shop/" to "a/"`}, // the check before has stored nothing
 		{"locks: [shop/, a/]", "<nil>"},
 	} {
 		write(t, o.TenantPort.File, "tenants: {shop: {"+step.entry+"}}")

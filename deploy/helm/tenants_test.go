@@ -71,7 +71,11 @@ func TestWrongTenantsAreRefused(t *testing.T) {
 	for values, named := range map[string]string{
 		`tenants.default={}`:                                        "neither the release's",
 		`tenants.shop={},sidecar.namespaces=["shop"]`:               "sidecar.namespaces",
-		`tenants.shop={},tenants.bank.locks=["shop/b"]`:             `"shop/" and "shop/b"`,
+		`tenants.shop={},tenants.bank.locks=["shop/b/"]`:            `"shop/" and "shop/b/"`,
+		`tenants.shop.locks=["shop/","shop"]`:                       "end it with a slash",
+		`tenants.shop.locks=["store"]`:                              "end it with a slash",
+		`tenants.shop.locks=["both/","shop/"]`:                      `list "shop/" first`,
+		`tenants.shop={"locks":"all","confirm-first-prefix":"a/"}`:  `but the first prefix is ""`,
 		`tenants.shop={},existingSecret="key"`:                      "tenantsCertificate.existingSecret",
 		`tenants.shop={},tenantsCertificate.existingSecret="other"`: "tenantsCertificate.pins",
 		`tenants.shop.locks=["shop/*"]`:                             "shop/*",

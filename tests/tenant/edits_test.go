@@ -23,7 +23,7 @@ func TestSortedPrefixesChangeNoName(t *testing.T) {
 	old.lock("report", longTTL)
 	sorted := "locks: [migrations/, shop/]"
 	must(t, c.Tenants.Set(map[string]string{"shop": sorted}))
-	server.awaitOutlook(`changes from "shop/" to "migrations/"`)
+	server.awaitOutlook(`if the list was reordered`)
 	c.sidecar("shop", "early").expect(exitLater, "is held by", "run", "--try", "report", "--", "true")
 
 	server.Kill() // the next leader learns the prefix from the sidecars
@@ -42,7 +42,7 @@ func TestANewServerChangesNoName(t *testing.T) {
 	old.expect(0, "", "acquire", "report", "--ttl", "1h")
 	old.Kill() // so it tells the next leader nothing
 
-	must(t, c.Tenants.Set(map[string]string{"shop": "locks: [migrations/, shop/]"}))
+	must(t, c.Tenants.Set(map[string]string{"shop": "locks: [migrations/]"}))
 	second := &agent{c.AddHost(t), t}
 	second.awaitOutlook("it would refuse new sidecars")
 	first.expect(0, "", "admin", "drain")

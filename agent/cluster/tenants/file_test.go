@@ -1,6 +1,7 @@
 package tenants
 
 import (
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
@@ -93,6 +94,32 @@ func TestParseRefuses(t *testing.T) {
 	}
 }
 
+// A server without a history, as after the loss of all servers, refuses these too.
+func TestMistakesInPrefixes(t *testing.T) {
+	for entry, want := range map[string]string{
+		"locks: [shop]":                           `f:1: locks: the prefix "shop" also covers names such as "shop2/report": end it with a slash`,
+		"locks: [shop/, shop]":                    "end it with a slash",
+		"locks: shop, confirm-first-prefix: shop": "end it with a slash",
+		"locks: [store]":                          `the prefix "store" also covers names such as "store2/report": end it with a slash, or if you mean that, add confirm-first-prefix: "store"`,
+		"locks: [shop/v2]":                        "end it with a slash",
+		"locks: All":                              "end it with a slash",
+		"locks: [both/, shop/]":                   `list "shop/" first, or if no running sidecar uses another first prefix, add confirm-first-prefix: "both/"`,
+		"locks: [both/, store/]":                  `list "shop/" first`,
+		"locks: [both/, store/], confirm-first-prefix: store/": `confirm-first-prefix is "store/", but the first prefix is "both/"`,
+
+		"locks: [store/]":                                      "<nil>",
+		"locks: [store/, store/]":                              "<nil>",
+		"locks: ['shop:']":                                     "<nil>",
+		"locks: [shop/, both/, report]":                        "<nil>",
+		"locks: [report], confirm-first-prefix: report":        "<nil>",
+		"locks: [store/, both/], confirm-first-prefix: store/": "<nil>",
+	} {
+		if _, err := parse("f", "tenants: {shop: {"+entry+"}}"); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %q", entry, err, want)
+		}
+	}
+}
+
 func TestOddPrefixesLoadWithAWarning(t *testing.T) {
 	for locks, want := range map[string]string{
 		"[shop/, report, 'a:', büro/]": "",
@@ -100,14 +127,12 @@ func TestOddPrefixesLoadWithAWarning(t *testing.T) {
 		"shop/, migrations/":           `f:3: "shop/, migrations/" in the locks of shop is one prefix`,
 		"[shop/ migrations/]":          "is one prefix",
 		"\n    - a/\n      - b/":       "is one prefix",
-		"All":                          "literally",
-		"none":                         "literally",
 		"[/shop/]":                     "literally",
 		"['shop/ ']":                   "literally",
 		"shop/\u200b":                  `"shop/\u200b"`,
 		"“shop/”":                      "literally",
 		"${TEAM}/":                     "literally",
-		"[shop]":                       "no slash at its end",
+		"[shop/, All]":                 "literally",
 	} {
 		r := NewRegistry(Config{Path: "f", Wall: time.Now, Log: quiet})
 		err := r.Load("tenants:\n  shop:\n    locks: " + locks)
@@ -118,7 +143,7 @@ func TestOddPrefixesLoadWithAWarning(t *testing.T) {
 }
 
 func TestRemarksHaveNoSecret(t *testing.T) {
-	f, err := parse("f", "tenants: {a: {locks: 'a/ rlt_secretsecret'}}")
+	f, err := parse("f", "tenants: {a: {locks: 'a/ rlt_secretsecret/'}}")
 	if err != nil || len(f.remarks) != 1 || strings.Contains(f.remarks[0], "secret") {
 		t.Errorf("got %+v, %v", f, err)
 	}

@@ -18,7 +18,7 @@ import (
 // A new server remembers nothing, so each server also learns the first prefixes from its leader. If the
 // file that it has loaded changes one, that prefix is *disputed*, and the server gives it to no sidecar.
 
-// ErrFirstPrefix is wrapped by the error for a file that changes a first prefix without confirming it.
+// ErrFirstPrefix is wrapped by the error for a file that changes a first prefix, or may do so, without confirming it.
 var ErrFirstPrefix = errors.New("one name could have two holders")
 
 // historyFile is the name of the history in the data directory.

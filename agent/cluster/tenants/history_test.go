@@ -25,10 +25,9 @@ func TestAChangedFirstPrefixNeedsAConfirmation(t *testing.T) {
 		for _, step := range []struct{ entry, refusal string }{
 			{"shop: {kubernetes-namespace: web}", ""},
 			{"shop: {kubernetes-namespace: web, locks: [shop/, both/]}", ""},
-			{"shop: {locks: [both/, shop/]}", `f:1: the first prefix for the sidecars of shop changes from "shop/" to "both/", ` +
+			{"shop: {locks: [both/]}", `f:1: the first prefix for the sidecars of shop changes from "shop/" to "both/", ` +
 				`so one name could have two holders: undo that, or stop them and add confirm-first-prefix: "both/"`},
-			{"shop: {locks: [both/, shop/]}", `from "shop/" to "both/"`}, // a refusal is not forgotten
-			{"shop: {locks: [both/]}", `from "shop/" to "both/"`},
+			{"shop: {locks: [both/]}", `from "shop/" to "both/"`}, // a refusal is not forgotten
 			{"shop: {locks: all}", `from "shop/" to ""`},
 			{"store: {kubernetes-namespace: web}", `store changes from "shop/" to "store/"`},
 			{"store: {kubernetes-namespace: web, locks: [shop/]}", ""},
@@ -57,7 +56,7 @@ func TestTheHistoryOfOlderReleasesCounts(t *testing.T) {
 	if err := r.Load("tenants: {shop: {}}"); !errors.Is(err, ErrFirstPrefix) {
 		t.Errorf("a change: %v", err)
 	}
-	if err := r.Load("tenants: {shop: {locks: [both/, shop/]}}"); err != nil {
+	if err := r.Load("tenants: {shop: {locks: [both/]}}"); err != nil {
 		t.Errorf("no change: %v", err)
 	}
 }
@@ -85,7 +84,7 @@ func TestFaultsOfTheHistory(t *testing.T) {
 func TestANewServerLearnsTheFirstPrefixes(t *testing.T) {
 	const (
 		original  = "tenants: {bank: {}, shop: {locks: [shop/, both/]}}"
-		sorted    = "tenants: {bank: {}, shop: {locks: [both/, shop/]}}"
+		changed   = "tenants: {bank: {}, shop: {locks: [both/]}}"
 		confirmed = "tenants: {bank: {}, shop: {locks: [both/, shop/], confirm-first-prefix: both/}}"
 	)
 	load := func(r *Registry, text string) *Registry {
@@ -120,12 +119,12 @@ func TestANewServerLearnsTheFirstPrefixes(t *testing.T) {
 	}
 	expect("a confirmed change", join(leader, dataDir{}, confirmed), false)
 	dir := dataDir{}
-	second := join(leader, dir, sorted)
+	second := join(leader, dir, changed)
 	expect("a change", second, true)
-	if err := registryIn(dir).Load(sorted); !errors.Is(err, ErrFirstPrefix) {
+	if err := registryIn(dir).Load(changed); !errors.Is(err, ErrFirstPrefix) {
 		t.Errorf("a restart: %v", err)
 	}
-	third := join(second, dataDir{}, sorted)
+	third := join(second, dataDir{}, changed)
 	expect("all old servers are replaced", third, true)
 	expect("the change is undone", load(second, original), false)
 	expect("the change is confirmed", load(third, confirmed), false)

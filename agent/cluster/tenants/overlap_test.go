@@ -23,7 +23,7 @@ func TestOverlapsAreThoseOfComparingAllPairs(t *testing.T) {
 				}
 			}
 			earlier = append(earlier, own...)
-			text += fmt.Sprintf("  t%d: {locks: [%s]}\n", tenant, strings.Join(own, ", "))
+			text += fmt.Sprintf("  t%d: {locks: [%s], confirm-first-prefix: %s}\n", tenant, strings.Join(own, ", "), own[0])
 		}
 		if _, err := parse("f", text); (err != nil) != want {
 			t.Fatalf("%sgot %v, want an overlap: %t", text, err, want)

@@ -22,7 +22,7 @@ trial: false
 #     bank:
 #       locks: [bank/, migrations/] # prefixes, or "all". The sidecar adds the first to each name...
 #       prefix: ""                  # ...or else this
-#       confirm-first-prefix: bank/ # only to change the first of locks
+#       confirm-first-prefix: bank/ # to change the first of locks, or if it is an unusual one
 #       quotas: {sidecars: 500, memory: 16MiB, requests-per-second: 1000}
 #       resources:                  # of its sidecars, in place of sidecar.resources
 #         requests: {cpu: 50m, memory: 64Mi}

@@ -24,12 +24,25 @@ sha256:{{ regexFind "CERTIFICATE-----[^-]+" . | trimPrefix "CERTIFICATE-----" | 
 {{- end }}
 {{- end }}
 
-{{/* Fails if a prefix lies within another tenant's. A voter would not start with such a file. */}}
+{{/* Fails for the mistakes in prefixes with which a voter would not start. */}}
 {{- define "raftlock.checkPrefixes" -}}
 {{- $owners := dict }}
 {{- range $name, $tenant := . }}
   {{- $locks := $tenant.locks | default (list (print $name "/")) }}
-  {{- range ternary $locks list (kindIs "slice" $locks) }}
+  {{- $locks = ternary $locks (list "") (kindIs "slice" $locks) }}
+  {{- $first := first $locks }}
+  {{- if has $name $locks }}
+    {{- fail (printf "tenants.%s.locks: the prefix %q also covers names such as \"%s2/report\": end it with a slash" $name $name $name) }}
+  {{- else if hasKey $tenant "confirm-first-prefix" }}
+    {{- if ne (get $tenant "confirm-first-prefix") $first }}
+      {{- fail (printf "tenants.%s: confirm-first-prefix is %q, but the first prefix is %q: put that prefix first again, or stop the pods and confirm the new one" $name (get $tenant "confirm-first-prefix") $first) }}
+    {{- end }}
+  {{- else if regexMatch `[\pL\pN]$` $first }}
+    {{- fail (printf "tenants.%s.locks: the prefix %q also covers names such as \"%s2/report\": end it with a slash, or if you mean that, add confirm-first-prefix: %q" $name $first $first $first) }}
+  {{- else if and (gt (len $locks) 1) (ne $first (print $name "/")) }}
+    {{- fail (printf "tenants.%s.locks: sidecars put the first prefix before lock names, so if the list was reordered, one name could have two holders: list \"%s/\" first, or if no running pod uses another first prefix, add confirm-first-prefix: %q" $name $name $first) }}
+  {{- end }}
+  {{- range without $locks "" }}
     {{- $_ := set $owners . (append (get $owners . | default list) $name) }}
   {{- end }}
 {{- end }}
