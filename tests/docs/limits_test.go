@@ -71,7 +71,7 @@ func TestLimitsPageIsTheCode(t *testing.T) {
 		"locks that a session of":                                               count("agent/local/lines/requests.go", "locksMax"),
 		"line of":                                                               size("agent/local/lines/conn.go", "lineBytesMax") + " for `hello`, otherwise " + size("agent/local/lines/messages.go", "requestBytesMax"),
 		"JSON lines that the client has not read":                               size("agent/local/lines/conn.go", "unsentBytesMax"),
-		"file that `raftlock tenant token`":                                     size("cmd/internal/cli/tenant.go", "tenantFileBytesMax"),
+		"file that `raftlock tenant hash`":                                      size("cmd/internal/cli/tenant.go", "tenantFileBytesMax"),
 		"path of a socket":                                                      count("uds/os_native.go", "pathBytesMax") + " bytes",
 		"handshakes at the peer and gossip ports":                               count("internal/undecided/gate.go", "slotsMax") + ", or a quarter",
 		"handshakes that are sending a certificate":                             count("trust/unproved.go", "largeProofsMax"),

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -15,6 +14,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -39,85 +39,104 @@ commands need no agent, and never replace a file.`,
 		Use:   "token FILE",
 		Short: "Create a login token, and print its hash",
 		Long: `Writes a new login token to FILE, which is the --token-file of the tenant's sidecars. Prints the
-hash to list in the servers' tenants file. If FILE exists, only prints its hash.`,
+hash to list in the servers' tenants file. FILE must not exist.`,
 		Example: "  raftlock tenant token shop.token",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			token, err := readOrCreate(cmd, args[0], func() error { return createFile(args[0], []byte("rlt_"+rand.Text()+"\n"), 0o600) })
-			if token = bytes.TrimSpace(token); err == nil && len(token) == 0 {
-				err = fmt.Errorf("%s is empty: delete it, or give another name", args[0])
-			}
-			if bytes.ContainsAny(token, "\x00\ufffd") {
-				err = fmt.Errorf("%s is not UTF-8: save the file as UTF-8", args[0])
-			}
-			return printHash(cmd, token, err)
+			return printCreated(cmd, args, createFile(args[0], []byte("rlt_"+rand.Text()+"\n"), 0o600))
 		},
 	}, &cobra.Command{
-		Use:   "cert CERT-FILE [KEY-FILE]",
+		Use:   "cert CERT-FILE KEY-FILE",
 		Short: "Create the certificate of the tenants' port, and print its pin",
 		Long: `Writes a self-signed certificate and its private key, which are --tenants-cert and
---tenants-key on all servers. Prints the sidecars' --server-pin. If CERT-FILE exists, only
-prints its pin.`,
+--tenants-key on all servers. Prints the sidecars' --server-pin. Neither file may exist.`,
 		Example: "  raftlock tenant cert tenants.crt tenants.key",
-		Args:    cobra.RangeArgs(1, 2),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			text, err := readOrCreate(cmd, args[0], func() error {
-				if len(args) < 2 {
-					return fmt.Errorf("%s does not exist: to create it, name a file for its key too", args[0])
-				}
-				return createCertificate(args[0], args[1])
-			})
-			for _, warning := range pemfile.Warnings(string(text)) {
-				warn(cmd, args[0]+": "+warning)
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) != 2 || args[0] == args[1] {
+				return fmt.Errorf("give two new files, for the certificate and its key, got %q; %s", args, hashHint)
 			}
-			for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-				if block.Type == "CERTIFICATE" {
-					return printHash(cmd, block.Bytes, nil)
-				}
-			}
-			if err == nil {
-				err = fmt.Errorf("%s has no certificate in PEM", args[0])
-			}
-			return exit(exitcode.Usage, err)
+			return nil
 		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return printCreated(cmd, args, createCertificate(args[0], args[1]))
+		},
+	}, &cobra.Command{
+		Use:     "hash FILE",
+		Short:   "Print the hash of a login token, or the pin of a certificate",
+		Example: "  raftlock tenant hash shop.token\n  raftlock tenant hash tenants.crt",
+		Args:    cobra.ExactArgs(1),
+		RunE:    func(cmd *cobra.Command, args []string) error { return printHash(cmd, args[0]) },
 	})
 	return cmd
+}
+
+const hashHint = "raftlock tenant hash FILE prints the hash of an existing token, or the pin of a certificate"
+
+// printCreated reports how the creation of files has ended. After a success, it prints the hash of the first.
+func printCreated(cmd *cobra.Command, files []string, err error) error {
+	if failed, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrExist) {
+		err = fmt.Errorf("%s exists, so nothing was created: give a new name; %s", failed.Path, hashHint)
+	}
+	if err != nil {
+		return exit(exitcode.Usage, err)
+	}
+	if slices.Contains(files, standard) {
+		warn(cmd, `created a file named "-", because this command does not use standard input or output for files; to rename it, run mv ./- NAME`)
+	}
+	return printHash(cmd, files[0])
+}
+
+// printHash prints the hash of the token in a file, or the pin of its first certificate.
+func printHash(cmd *cobra.Command, path string) error {
+	text, err := readTenantFile(path)
+	var hashed []byte
+	switch {
+	case err != nil:
+	case strings.Contains(text, "-----BEGIN"):
+		for _, warning := range pemfile.Warnings(text) {
+			warn(cmd, path+": "+warning)
+		}
+		if hashed = firstCertificate(text); hashed == nil {
+			err = fmt.Errorf("%s has no certificate in PEM: give the certificate, not its key", path)
+		}
+	case strings.ContainsAny(text, "\x00\ufffd"):
+		err = fmt.Errorf("%s is not UTF-8: save a token as UTF-8, and a certificate as PEM", path)
+	default:
+		if hashed = []byte(strings.TrimSpace(text)); len(hashed) == 0 {
+			err = fmt.Errorf("%s is empty: give the file of a login token or a certificate", path)
+		}
+	}
+	if err != nil {
+		return exit(exitcode.Usage, err)
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "sha256:%x\n", sha256.Sum256(hashed))
+	return err
+}
+
+// firstCertificate returns the DER of the first certificate in a PEM text, or nil.
+func firstCertificate(text string) []byte {
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type == "CERTIFICATE" {
+			return block.Bytes
+		}
+	}
+	return nil
 }
 
 // tenantFileBytesMax is far above the size of any token or certificate bundle.
 const tenantFileBytesMax = 16 << 20
 
-// readOrCreate returns a file's content. If the file does not exist, it calls create first.
-func readOrCreate(cmd *cobra.Command, path string, create func() error) ([]byte, error) {
-	if _, err := os.Stat(path); err == nil {
-		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "raftlock: %s exists, and stays as it is\n", path)
-	} else if errors.Is(err, fs.ErrNotExist) {
-		if err := create(); err != nil {
-			return nil, err
-		}
-		if slices.Contains(cmd.Flags().Args(), standard) {
-			warn(cmd, `created a file named "-", because this command does not use standard input or output for files; to rename it, run mv ./- NAME`)
-		}
-	}
+func readTenantFile(path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	defer f.Close()
 	content, err := io.ReadAll(io.LimitReader(f, tenantFileBytesMax+1))
 	if len(content) > tenantFileBytesMax {
-		return nil, fmt.Errorf("%s is too large: a token or certificate file must have at most %d MiB", path, tenantFileBytesMax>>20)
+		return "", fmt.Errorf("%s is too large: a token or certificate file must have at most %d MiB", path, tenantFileBytesMax>>20)
 	}
-	return []byte(saved.Text(string(content))), err
-}
-
-// printHash prints the hash of a token, or the pin of a certificate, unless there is an error.
-func printHash(cmd *cobra.Command, of []byte, err error) error {
-	if err != nil {
-		return exit(exitcode.Usage, err)
-	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "sha256:%x\n", sha256.Sum256(of))
-	return err
+	return saved.Text(string(content)), err
 }
 
 func createCertificate(certFile, keyFile string) error {

@@ -30,12 +30,17 @@ func TestTenantTokenAndCert(t *testing.T) {
 			t.Errorf("others have access to %s: %v", secret, err)
 		}
 	}
-	for args, want := range map[string]string{"token token": hash, "cert crt key": pin, "cert crt": pin} {
-		if code, out, note := typed(strings.Fields("tenant " + args)...); code != 0 || out != want || !strings.Contains(note, "stays as it is") {
-			t.Errorf("%s again: %d, %q, %q", args, code, out, note)
+	for _, args := range []string{"token token", "cert crt key", "cert crt new", "cert new key", "cert crt"} {
+		if code, out, errs := typed(strings.Fields("tenant " + args)...); code != exitcode.Usage || out != "" || !strings.Contains(errs, "raftlock tenant hash") {
+			t.Errorf("%s again: %d, %q, %q", args, code, out, errs)
 		}
 	}
-	for _, args := range []string{"cert new key", "cert new", "cert token", "cert missing/crt new", "token missing/token"} {
+	for file, want := range map[string]string{"token": hash, "crt": pin} {
+		if code, out, errs := typed("tenant", "hash", file); code != 0 || out != want || errs != "" {
+			t.Errorf("hash %s: %d, %q, %q", file, code, out, errs)
+		}
+	}
+	for _, args := range []string{"cert new", "cert new new", "cert missing/crt new", "token missing/token", "hash key", "hash missing", "hash /dev/null"} {
 		if code, out, _ := typed(strings.Fields("tenant " + args)...); code != exitcode.Usage || out != "" {
 			t.Errorf("%s: %d, %q", args, code, out)
 		}
@@ -52,7 +57,7 @@ func TestUnreadableTokenHasNoHash(t *testing.T) {
 		if err := os.WriteFile(path, []byte(saved), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if code, out, errs := typed("tenant", "token", path); code != exitcode.Usage || out != "" || !strings.Contains(errs, "is not UTF-8") {
+		if code, out, errs := typed("tenant", "hash", path); code != exitcode.Usage || out != "" || !strings.Contains(errs, "is not UTF-8") {
 			t.Errorf("%q: %d, %q, %q", saved, code, out, errs)
 		}
 	}
@@ -69,10 +74,8 @@ func TestTenantFileNamedDash(t *testing.T) {
 }
 
 func TestTenantFileHasALimit(t *testing.T) {
-	for _, command := range []string{"token", "cert"} {
-		if code, out, errs := typed("tenant", command, "/dev/zero"); code != exitcode.Usage || out != "" || !strings.Contains(errs, "at most 16 MiB") {
-			t.Errorf("%s: %d, %q, %q", command, code, out, errs)
-		}
+	if code, out, errs := typed("tenant", "hash", "/dev/zero"); code != exitcode.Usage || out != "" || !strings.Contains(errs, "at most 16 MiB") {
+		t.Errorf("%d, %q, %q", code, out, errs)
 	}
 }
 
@@ -87,14 +90,14 @@ func TestTenantLines(t *testing.T) {
 	}
 }
 
-func TestTenantCertWarnsOfADamagedBlock(t *testing.T) {
+func TestTenantHashWarnsOfADamagedBlock(t *testing.T) {
 	t.Chdir(t.TempDir())
 	_, pin, _ := typed("tenant", "cert", "crt", "key")
 	good, _ := os.ReadFile("crt")
 	if err := os.WriteFile("chain", append([]byte("-----BEGIN CERTIFICATE-----\nMII\n"), good...), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, out, errs := typed("tenant", "cert", "chain"); code != 0 || out != pin || !strings.Contains(errs, "chain: the block at line 1 is damaged") {
+	if code, out, errs := typed("tenant", "hash", "chain"); code != 0 || out != pin || !strings.Contains(errs, "chain: the block at line 1 is damaged") {
 		t.Errorf("%d, %q, %q", code, out, errs)
 	}
 }
