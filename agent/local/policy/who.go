@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/raftlock/raftlock/fsm"
+
+	"github.com/raftlock/raftlock/internal/typed"
 )
 
 // Caller identifies the process that sent a request. It lacks the program's path, which an
@@ -89,7 +91,7 @@ func (s selector) String() string {
 	if s.value == "" {
 		return string(s.kind)
 	}
-	return string(s.kind) + ":" + s.value
+	return string(s.kind) + ":" + typed.Printable(s.value)
 }
 
 // isMissing reports whether the host does not know the user or group.

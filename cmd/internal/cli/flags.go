@@ -12,27 +12,15 @@ import (
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
-// notGiven is the default of a numeric flag, and means that the flag was not set.
-const notGiven = -1
-
 func conflictFlag(f *pflag.FlagSet, status *int) {
-	f.IntVarP(status, "conflict-exit-code", "E", exitcode.NotAcquired, "exit status if the lock is held")
+	*status = exitcode.NotAcquired
+	f.VarP((*exitStatusFlag)(status), "conflict-exit-code", "E", "exit status if the lock is held")
 }
 
 // isEmpty reports whether a flag was given with an empty value, as from an unset variable.
 func isEmpty(cmd *cobra.Command, flag string) bool {
 	f := cmd.Flag(flag)
 	return f.Changed && f.Value.String() == ""
-}
-
-// checkExitStatuses refuses numbers that cannot be exit statuses.
-func checkExitStatuses(all ...int) error {
-	for _, status := range all {
-		if status != notGiven && (status < 0 || status > 255) {
-			return fmt.Errorf("exit status must be between 0 and 255, got %d", status)
-		}
-	}
-	return nil
 }
 
 // checkPermits refuses --permits 0. If a script computes 0 permits, it must not silently get an

@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"strconv"
 	"strings"
@@ -28,6 +29,7 @@ func newHold(g *global) *cobra.Command {
 		Long: `Acquire the lock, print its fencing token and return. A background holder renews the lock
 until PID exits; if that holder is killed, the lock expires after its TTL. A second call
 is refused or waits, even for the same PID. In a subshell, $$ is still the script's PID.
+Save $BASHPID in a variable first: inside $(...) it names a process that ends at once.
 
 Prefer raftlock run. Here only the token protects you if the lock is lost, and children of PID
 can outlive the lock. To release early, use raftlock release with the token.`,
@@ -54,6 +56,9 @@ can outlive the lock. To release early, use raftlock release with the token.`,
 
 // runFor takes the lock, starts the background holder, and prints the token.
 func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
+	if pid < 1 || pid > math.MaxInt32 { // the kernel would drop the higher bits
+		return exit(exitcode.Usage, fmt.Errorf("--pid %d is out of range; pass the ID of a running process, such as $$ in a shell", pid))
+	}
 	if pid == os.Getpid() {
 		return exit(exitcode.Usage, fmt.Errorf("--pid %d is this command itself, so the lock would be released at once; pass a process that lives as long as the work: "+
 			"in a subshell, set me=$BASHPID outside $(...), or use raftlock run", pid))

@@ -48,30 +48,35 @@ func (m metadataFlag) Set(text string) error {
 		if text[0] == '"' {
 			text = unquoted
 		}
-		m.setPair(text, unquoted, false)
-		return nil
+		return m.setPair(text, unquoted, false)
 	}
 	pairs, moreLines := csvPairs(text)
 	// As in CSV, empty lines at the start and the final line ending do not count.
 	text = strings.TrimSuffix(strings.TrimSuffix(strings.TrimLeft(text, "\r\n"), "\n"), "\r")
 	switch {
 	case pairs == nil:
-		m.setPair(text, text, false)
+		return m.setPair(text, text, false)
 	case len(pairs) == 1 && moreLines && text[0] != '"':
-		m.setPair(text, pairs[0], false)
-	default:
-		for i, pair := range pairs {
-			m.setPair(pair, pair, moreLines && i == len(pairs)-1)
+		return m.setPair(text, pairs[0], false)
+	}
+	for i, pair := range pairs {
+		if err := m.setPair(pair, pair, moreLines && i == len(pairs)-1); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// setPair stores the two readings of one key=value.
-func (m metadataFlag) setPair(wholePair, shortPair string, linesDropped bool) {
+// setPair stores the two readings of one key=value. Spaces around the key, as in "a=1, b=2", do not count.
+func (m metadataFlag) setPair(wholePair, shortPair string, linesDropped bool) error {
 	key, short, _ := strings.Cut(shortPair, "=")
 	_, whole, _ := strings.Cut(wholePair, "=")
+	key = strings.Trim(key, " ")
+	if earlier, given := m[key]; given && earlier.whole != whole {
+		return fmt.Errorf("the key %.40q has two values, %.40q and %.40q: give it once", key, earlier.whole, whole)
+	}
 	m[key] = metadataValue{whole, short, linesDropped}
+	return nil
 }
 
 // csvPairs returns the fields of the first CSV record in text, or nil unless all of them are pairs.

@@ -23,6 +23,7 @@ func TestMetadataFlag(t *testing.T) {
 		{"n=a\r", pairs{"n": "a\r"}, ""},
 		{`"n=a"`, pairs{"n": "a"}, ""},
 		{"\"n=a,b=\"\"2\"\"\nmore\"", pairs{"n": "a,b=\"2\"\nmore"}, ""},
+		{"a=1, b=2,a=1", pairs{"a": "1", "b": "2"}, ""},
 		{"a=1,b=2\n", pairs{"a": "1", "b": "2"}, ""},
 		{"a=1,b=2\nmore", pairs{"a": "1", "b": "2"}, `after that of "b" are left out`},
 		{"n=" + longest, pairs{"n": longest}, ""},
@@ -54,30 +55,35 @@ func TestMetadataKeepsWhatScriptsRelyOn(t *testing.T) {
 }
 
 // readAsBefore reads a text as StringToString of pflag v1.0 does. Later versions refuse a list that more lines follow.
-func readAsBefore(text string) (read map[string]string, refused bool) {
+func readAsBefore(text string) (read map[string]string, refused, twoValues bool) {
 	fields := []string{strings.Trim(text, `"`)}
 	if strings.Count(text, "=") > 1 {
 		var err error
 		if fields, err = csv.NewReader(strings.NewReader(text)).Read(); err != nil {
-			return nil, true
+			return nil, true, false
 		}
 	}
 	read = map[string]string{}
 	for _, field := range fields {
 		key, value, isPair := strings.Cut(field, "=")
 		if !isPair {
-			return nil, true
+			return nil, true, false
+		}
+		if earlier, given := read[key]; given && earlier != value {
+			twoValues = true
 		}
 		read[key] = value
 	}
-	return read, false
+	return read, false, twoValues
 }
 
 func compareWithPflag(t *testing.T, text string) {
-	old, refused := readAsBefore(text)
+	old, refused, twoValues := readAsBefore(text)
 	m := metadataFlag{}
-	if err := m.Set(text); (err == nil) != strings.Contains(text, "=") {
+	if err := m.Set(text); (err == nil) != (strings.Contains(text, "=") && !twoValues) {
 		t.Fatalf("%q: %v", text, err)
+	} else if twoValues {
+		return
 	}
 	got, _ := m.merge(nil)
 	line := strings.Trim(text, "\r\n")

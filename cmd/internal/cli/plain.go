@@ -103,9 +103,6 @@ func howToRelease(l raftlock.PlainLock) string {
 
 // check refuses flags that contradict each other, before any request is sent.
 func (a *acquisition) check(cmd *cobra.Command) error {
-	if err := checkExitStatuses(a.conflict); err != nil {
-		return exit(exitcode.Usage, fmt.Errorf("--conflict-exit-code: %w", err))
-	}
 	if err := checkTTL(a.req.TTL); err != nil {
 		return err
 	}

@@ -60,6 +60,7 @@ func newRoot() *cobra.Command {
 	)
 	root.AddCommand(linuxOnly(g)...)
 	groupCommands(root)
+	readNumbersAsTheAgent(root)
 	completeFlags(root)
 	return root
 }

@@ -59,7 +59,7 @@ func newRun(g *global, warden []string) *cobra.Command {
 			if err := setTimeouts(cmd, &cfg, wait, timeout); err != nil {
 				return exit(exitcode.Usage, err)
 			}
-			if err := errors.Join(checkExitStatuses(cfg.ConflictExit, cfg.FailureExit), checkPermits(cmd, cfg.Terms.Permits)); err != nil {
+			if err := checkPermits(cmd, cfg.Terms.Permits); err != nil {
 				return exit(exitcode.Usage, err)
 			}
 			cfg.Linger = cfg.StopTimeout
@@ -85,7 +85,7 @@ func newRun(g *global, warden []string) *cobra.Command {
 	durationVar(f, &wait, "wait", "w", 0, "how long to wait for the lock (default: forever)")
 	durationVar(f, &timeout, "timeout", "", 0, "how long to wait for the agent, not for the lock (default: 10s; with --try: 5s, only if it is running)")
 	conflictFlag(f, &cfg.ConflictExit)
-	f.IntVar(&cfg.FailureExit, "error-exit-code", notGiven, "one exit status for no agent, no quorum and lock lost")
+	f.Var((*exitStatusFlag)(&cfg.FailureExit), "error-exit-code", "one exit status for no agent, no quorum and lock lost")
 	f.CountVarP(&cfg.Quiet, "quiet", "q", "do not report a held lock; -qq: report nothing")
 	durationVar(f, &cfg.TTL, "ttl", "", runner.DefaultTTL, "lease duration; at least 6s to survive a failover")
 	durationVar(f, &cfg.StopTimeout, "stop-timeout", "", 0, "time from SIGTERM to SIGKILL (default: 2s, at most TTL/4), and for what a failed command leaves running (default: 5s)")
@@ -97,8 +97,7 @@ func newRun(g *global, warden []string) *cobra.Command {
 	durationVar(f, &cfg.Terms.AtMost, "hold-at-most", "", 0, "stop the command, and what it has left running, after this time")
 	metadata.addTo(f, "`key=value` for raftlock get")
 	f.BoolVar(&anonymous, "anonymous", false, "hide pid, command, user and started from raftlock get")
-	// Hide the default (-1) from the help: pflag omits a default of "0".
-	f.Lookup("error-exit-code").DefValue = "0"
+	cfg.FailureExit = -1 // each failure has its own status. It is set last, so that the help shows no default
 	return cmd
 }
 

@@ -15,16 +15,16 @@ import (
 func TestWrongUseNamesTheWayOn(t *testing.T) {
 	for _, c := range []struct{ typed, want string }{
 		{"hold deploy", "--pid is missing: the process for which the lock is held, such as $$; raftlock hold --help shows the usage"},
-		{"hold --pid abc deploy", `invalid argument "abc" for "--pid" flag: must be an integer; raftlock hold --help shows the usage`},
-		{"run --permits many p -- true", `"many" for "--permits" flag: must be an integer; raftlock run --help shows the usage`},
-		{"release p --owner me --token abc", `"abc" for "--token" flag: must be a non-negative integer; raftlock release --help shows the usage`},
+		{"hold --pid abc deploy", `invalid argument "abc" for "--pid" flag: "abc" is not a whole number: write digits alone, as in 5; raftlock hold --help shows the usage`},
+		{"run --permits many p -- true", `"many" for "--permits" flag: "many" is not a whole number: write digits alone, as in 5; raftlock run --help shows the usage`},
+		{"release p --owner me --token abc", `"abc" for "--token" flag: "abc" is not a token: give the whole number that acquire returned; raftlock release --help shows the usage`},
 		{"run -- sh -c true", "then --, then a command: raftlock run nightly-report -- ./report.sh; raftlock run --help shows the usage"},
 		{"run hello --tyr -- true", "unknown flag: --tyr; raftlock run --help shows the usage"},
 		{"--sokcet /s", "unknown flag: --sokcet; raftlock --help shows the usage"},
 		{"acquire a --owner me --ttl 100d", "--ttl must be between 200ms and 24h0m0s, got 2400h0m0s"},
 		{"renew a --token 1 --ttl -1", "--ttl must be between 200ms and 24h0m0s, got -1s"},
-		{"acquire a --owner me -E 300", "--conflict-exit-code: exit status must be between 0 and 255, got 300"},
-		{"acquire a --owner me --priority 99999999999", `"99999999999" for "--priority" flag: must be an integer; raftlock acquire --help shows the usage`},
+		{"acquire a --owner me -E 300", `--conflict-exit-code" flag: exit status must be between 0 and 255, got 300; raftlock acquire --help shows the usage`},
+		{"acquire a --owner me --priority 99999999999", `"99999999999" for "--priority" flag: 99999999999 is out of range: give a 32-bit integer; raftlock acquire --help shows the usage`},
 		{"acquire a --owner me --shared=ja", `"ja" for "--shared" flag: must be true or false; raftlock acquire --help shows the usage`},
 		{"acquire a --owner me --shared true", `got 2 arguments: ["a" "true"]; raftlock acquire --help shows the usage`},
 		{"admin drain --revoke-after -1", "--revoke-after must not be negative, got -1s"},
@@ -47,6 +47,16 @@ func TestErrorsAreForPeople(t *testing.T) {
 	} {
 		if got := cleanError(err); got != want {
 			t.Errorf("%q: %q, want %q", err, got, want)
+		}
+	}
+}
+
+func TestTypedTextCannotControlTheTerminal(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, args := range []string{"--ESC", "get a -ESC", "get a --socket ESC --timeout 1ms", "tenant hash ESC", "snapshot inspect ESC", "admin voters 3 --admin-socket ESC"} {
+		_, out, errs := typed(strings.Fields(strings.ReplaceAll(args, "ESC", "\x1b[2J\u009b"))...)
+		if strings.ContainsAny(out+errs, "\x1b\u009b") || !strings.Contains(errs, `\x1b`) {
+			t.Errorf("%s: %q, %q", args, out, errs)
 		}
 	}
 }

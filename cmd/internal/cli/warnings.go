@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlock/raftlock/cmd/internal/console"
+	input "github.com/raftlock/raftlock/internal/typed"
 )
 
 // warn prints a warning, unless it is empty. The command goes on even if nobody reads standard error.
@@ -14,6 +15,6 @@ func warn(cmd *cobra.Command, warning string) {
 		console.SurviveLostOutput()
 		log := console.OpenLog(cmd.ErrOrStderr())
 		defer log.Close()
-		_, _ = fmt.Fprintf(log, "raftlock: warning: %s\n", warning)
+		_, _ = fmt.Fprintf(log, "raftlock: warning: %s\n", input.Printable(warning))
 	}
 }

@@ -17,6 +17,8 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/internal/typed"
 )
 
 // newConfig returns the commands that check or show the settings and do not start the
@@ -57,7 +59,7 @@ command line is a draft: only its content counts.`,
 			}
 			const verdict = ": ok\n"
 			read := slices.DeleteFunc([]string{path, f.opt.PolicyFile, f.opt.TenantPort.File}, func(file string) bool { return file == "" })
-			_, err = fmt.Fprint(cmd.OutOrStdout(), cmp.Or(strings.Join(read, verdict), "no file was read; flags and variables"), verdict)
+			_, err = fmt.Fprint(cmd.OutOrStdout(), cmp.Or(typed.Printable(strings.Join(read, verdict)), "no file was read; flags and variables"), verdict)
 			return asFailure(err)
 		},
 	}
@@ -113,19 +115,19 @@ func (f *flags) checkDataDirPlace(settingsFile string, forService bool) error {
 // printWarnings prints the warnings that the agent would log at startup.
 func (f *flags) printWarnings(to io.Writer) {
 	for _, remark := range f.warnings {
-		_, _ = fmt.Fprintf(to, "warning: %s\n", remark)
+		_, _ = fmt.Fprintf(to, "warning: %s\n", typed.Printable(remark))
 	}
 }
 
 // settingsAsYAML returns the settings as YAML, with the origin of each in a comment.
 func settingsAsYAML(s *pflag.FlagSet, path string, from origins) *yaml.Node {
-	doc := &yaml.Node{Kind: yaml.MappingNode, HeadComment: "file read: " + cmp.Or(path, "none")}
+	doc := &yaml.Node{Kind: yaml.MappingNode, HeadComment: "file read: " + cmp.Or(typed.Printable(path), "none")}
 	s.VisitAll(func(f *pflag.Flag) {
 		if slices.Contains(notInFile, f.Name) || f.Name == emptyIsAValue && !f.Changed {
 			return
 		}
 		value := valueOf(f)
-		value.LineComment = cmp.Or(from[f.Name], "default")
+		value.LineComment = cmp.Or(typed.Printable(from[f.Name]), "default")
 		doc.Content = append(doc.Content, yamlString(f.Name), value)
 	})
 	return doc

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/trust"
 )
 
@@ -56,7 +57,7 @@ Ids are not secret.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			config := trust.Config{KeyFile: filepath.Clean(args[0])} // never empty
 			for _, warning := range config.Warnings() {
-				_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s\n", warning)
+				_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s\n", typed.Printable(warning.Error()))
 			}
 			guard, err := trust.Open(config)
 			if err == nil {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/raftlock/raftlock/cmd/internal/completion"
 	"github.com/raftlock/raftlock/cmd/internal/output"
+	"github.com/raftlock/raftlock/internal/typed"
 )
 
 // Main runs the agent as os.Args says, and returns its exit status.
@@ -77,7 +78,7 @@ func execute(ctx context.Context, cmd *cobra.Command) int {
 		stderr = &output.JournalWriter{To: stderr, Level: slog.LevelError}
 	}
 	// If printing fails, there is no way to report that.
-	_, _ = fmt.Fprintf(stderr, "raftlock-sidecar:\n  %s%s\n", strings.ReplaceAll(err.Error(), "\n", "\n  "), next)
+	_, _ = fmt.Fprintf(stderr, "raftlock-sidecar:\n  %s%s\n", strings.ReplaceAll(typed.Printable(err.Error()), "\n", "\n  "), next)
 	if errors.Is(err, errRestartInPlace) {
 		return restartInPlace
 	}

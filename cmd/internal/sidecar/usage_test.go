@@ -38,3 +38,13 @@ func TestHints(t *testing.T) {
 		t.Errorf("a flag in another spelling: %q", got)
 	}
 }
+
+func TestTypedTextCannotControlTheTerminal(t *testing.T) {
+	policy := written(t, `rules: [{who: ["user:a\e[2J", "group:\x9b"], may: take}]`)
+	for _, args := range []string{"--ESC", "-ESC", "config check --config ESC", "key show ESC", "config check --expect 1 --policy-file " + policy} {
+		_, out, errs := try(nil, "", strings.Fields(strings.ReplaceAll(args, "ESC", "\x1b[2J\u009b"))...)
+		if strings.ContainsAny(out+errs, "\x1b\u009b") || !strings.Contains(errs, `\x1b`) {
+			t.Errorf("%s: %q, %q", args, out, errs)
+		}
+	}
+}
