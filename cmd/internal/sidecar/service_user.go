@@ -36,7 +36,11 @@ type service struct {
 // findService returns the service on whose behalf root, or the service's own user, checks the settings. It returns nil
 // if there is none, or if permissions do not restrict it.
 func (f *flags) findService(settingsFile string) *service {
-	unit := readUnit(serviceUnit)
+	unit, err := readUnit(serviceUnit)
+	if err != nil {
+		f.addWarning("%v; so it is not checked whether %s can use its files", err, serviceUnit)
+		return nil
+	}
 	if len(unit["ExecStart"]) == 0 { // the packaged unit may be installed later
 		packaged := unitSettings{"User": {serviceUser}, "StateDirectory": {"raftlock"}, "LogsDirectory": {"raftlock"}}
 		maps.Copy(packaged, unit)
@@ -126,12 +130,13 @@ var (
 )
 
 // check returns an error if the file exists, and the service lacks this access. A process of its user
-// asks the kernel, so groups, ACLs and the directories above the file all count.
+// asks the kernel, so groups, ACLs and the directories above the file all count. It uses the shell's own test,
+// because the program of the Rust coreutils only compares the mode with the primary group.
 func (s *service) check(path string, need access) error {
 	if !pathExists(path) || s.willGet(path) {
 		return nil
 	}
-	test := exec.Command("test", need.option, path)
+	test := exec.Command("/bin/sh", "-c", `test "$0" "$1"`, need.option, path)
 	test.Env = []string{} // root's variables are not for that user
 	if os.Geteuid() == 0 {
 		test.SysProcAttr = &syscall.SysProcAttr{Credential: &s.Credential}

@@ -30,6 +30,8 @@ func TestCheckFailsIfTheServiceCannotUseAFile(t *testing.T) {
 	}
 	put("usr/lib/systemd/system/raftlock.service", "[Service]\nUser=nobody\nStateDirectory=raftlock\nLogsDirectory=raftlock\nAmbientCapabilities=\n", 0o644)
 	put("run/systemd/system/other.service", "", 0o644)
+	put("etc/systemd/system/service.d/user.conf", "[Service]\nUser=root\n", 0o644) // the service's own user.conf replaces it
+	t.Setenv("PATH", filepath.Dir(put("bin/test", "#!/bin/sh\nexit 1\n", 0o755)))  // some versions of this program ignore groups
 	store := t.TempDir()
 	key := keyIn(t, store, keyCredential)
 	const rules = "rules:\n- who: anyone\n  may: take\n"
@@ -43,10 +45,10 @@ func TestCheckFailsIfTheServiceCannotUseAFile(t *testing.T) {
 	}
 	draft := func(text string) []string { return []string{"--config", put("draft.yaml", text, 0o600)} }
 	for _, c := range []struct {
-		name, settings, dropIn string
-		args                   []string
-		isDraft                bool
-		denied                 string
+		name, settings, dropIn, forAll string
+		args                           []string
+		isDraft                        bool
+		denied                         string
 	}{
 		{name: "a credential"},
 		{name: "the same file as key-file", settings: "key-file: " + key, denied: key},
@@ -68,9 +70,15 @@ func TestCheckFailsIfTheServiceCannotUseAFile(t *testing.T) {
 		{name: "a capability for ports", settings: "policy-file: " + closed, dropIn: "AmbientCapabilities=CAP_NET_BIND_SERVICE", denied: closed},
 		{name: "a file of another group", settings: "policy-file: " + forGroup, denied: forGroup},
 		{name: "a drop-in with that group", settings: "policy-file: " + forGroup, dropIn: "SupplementaryGroups=root"},
+		{name: "a continued line", settings: "policy-file: " + forGroup, dropIn: "SupplementaryGroups=daemon \\\r\n# for the policy\r\n  root"},
+		{name: "a line that only continues another", settings: "policy-file: " + closed, dropIn: "Environment=A=1 \\\n  User=root", denied: closed},
+		{name: "another section", settings: "policy-file: " + closed, dropIn: "[X-Notes]\nUser=root", denied: closed},
+		{name: "a malformed drop-in", settings: "policy-file: " + forGroup, dropIn: "oops\nSupplementaryGroups=root"},
+		{name: "a drop-in for all services", settings: "policy-file: " + forGroup, forAll: "SupplementaryGroups=root"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			put("etc/systemd/system/raftlock.service.d/user.conf", "[Service]\n"+c.dropIn+"\n", 0o644)
+			put("usr/lib/systemd/system/service.d/all.conf", "[Service]\n"+c.forAll+"\n", 0o644)
 			if !strings.HasPrefix(c.settings, "data-dir") {
 				c.settings += "\ndata-dir: " + root + "/var/lib/raftlock"
 			}

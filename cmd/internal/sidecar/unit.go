@@ -4,18 +4,22 @@ package sidecar
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 
+	unitfile "github.com/coreos/go-systemd/v22/unit"
 	"github.com/spf13/pflag"
 
 	"github.com/raftlock/raftlock/agent/daemon/options"
+	"github.com/raftlock/raftlock/internal/typed"
 )
 
 // systemdRoot is the directory below which systemd's files are. Tests replace it.
@@ -35,38 +39,63 @@ func (u unitSettings) last(name string) string {
 
 func (u unitSettings) words(name string) []string { return strings.Fields(strings.Join(u[name], " ")) }
 
-// readUnit reads a unit and its drop-ins. It reads the files, because systemctl needs D-Bus unless root calls it.
-func readUnit(unit string) unitSettings {
-	files := map[string]string{} // by the drop-in's name, or "" for the unit itself; a later directory wins
-	for _, dir := range []string{"lib", "usr/lib", "usr/local/lib", "run", "etc"} {
-		path := filepath.Join(systemdRoot, dir, "systemd/system", unit)
-		if pathExists(path) {
-			files[""] = path
-		}
-		dropIns, _ := filepath.Glob(path + ".d/*.conf") // the pattern is valid
-		for _, dropIn := range dropIns {
-			files[filepath.Base(dropIn)] = dropIn
+// unitDirectories is systemd's search path for units, in which a later directory wins.
+var unitDirectories = []string{
+	"run/systemd/generator.late", "lib/systemd/system", "usr/lib/systemd/system", "usr/local/lib/systemd/system",
+	"run/systemd/generator", "run/systemd/system", "etc/systemd/system",
+	"run/systemd/generator.early", "run/systemd/system.control", "etc/systemd/system.control",
+}
+
+// unitComment matches a comment. systemd skips those within a continued line too, but go-systemd does not.
+var unitComment = regexp.MustCompile(`(?m)^[ \t]*[#;].*\n?`)
+
+// readUnit reads the section of a unit's type, such as [Service], with its drop-ins. It reads the files, because
+// systemctl needs D-Bus unless root calls it.
+func readUnit(name string) (unitSettings, error) {
+	kind := strings.TrimPrefix(filepath.Ext(name), ".")
+	files := map[string]string{}              // by the drop-in's name, or "" for the unit itself
+	for _, of := range []string{kind, name} { // the unit's own drop-ins replace those for all units of its type
+		for _, dir := range unitDirectories {
+			path := filepath.Join(systemdRoot, dir, of)
+			if of == name && pathExists(path) {
+				files[""] = path
+			}
+			dropIns, _ := filepath.Glob(path + ".d/[^.]*.conf") // the pattern is valid
+			for _, dropIn := range dropIns {
+				files[filepath.Base(dropIn)] = dropIn
+			}
 		}
 	}
 	settings := unitSettings{}
 	for _, key := range slices.Sorted(maps.Keys(files)) {
 		text, _ := os.ReadFile(files[key]) // an unreadable file sets nothing
-		for line := range strings.Lines(string(text)) {
-			name, value, found := strings.Cut(line, "=")
-			if name, value = strings.TrimSpace(name), strings.TrimSpace(value); value != "" {
-				settings[name] = append(settings[name], value)
-			} else if found {
-				settings[name] = nil
+		lines, err := unitfile.DeserializeOptions(strings.NewReader(unitComment.ReplaceAllString(typed.Text(string(text)), "")))
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", files[key], err)
+		}
+		for _, line := range lines {
+			switch value := strings.TrimSpace(strings.ReplaceAll(line.Value, "\\\n", " ")); {
+			case !strings.EqualFold(line.Section, kind):
+			case value == "":
+				settings[line.Name] = nil
+			default:
+				settings[line.Name] = append(settings[line.Name], value)
 			}
 		}
 	}
+	return settings, nil
+}
+
+// readSocketUnit returns the settings of socketUnit, or none if its files are malformed.
+func readSocketUnit() unitSettings {
+	settings, _ := readUnit(socketUnit)
 	return settings
 }
 
 // isForUnit reports whether the settings are for the agent that systemd runs. Those that name another socket are
 // for another agent, unless they are in the service's own settings file.
 func (f *flags) isForUnit(settingsFile string) bool {
-	return !f.opt.Dev && (isDefaultFile(settingsFile) || f.opt.Socket == options.Default().Socket || f.opt.Socket == readUnit(socketUnit).last("ListenStream"))
+	return !f.opt.Dev && (isDefaultFile(settingsFile) || f.opt.Socket == options.Default().Socket || f.opt.Socket == readSocketUnit().last("ListenStream"))
 }
 
 // isDefaultFile reports whether path is the service's own settings file, however it is spelled.
@@ -81,7 +110,7 @@ const socketUnit = "raftlock.socket"
 // useUnitsSocket makes a check see the socket's group as raftlock.service would, and returns the error that
 // the service would get for it. A check has no socket from systemd, so it reads the unit.
 func (f *flags) useUnitsSocket(settingsFile string) error {
-	unit := readUnit(socketUnit)
+	unit := readSocketUnit()
 	socket := unit.last("ListenStream")
 	if socket == "" || !f.isForUnit(settingsFile) || !systemdRuns() {
 		return nil
