@@ -14,7 +14,7 @@ func TestOtherSocketIsRefused(t *testing.T) {
 	const refusal = `--socket "n2.sock" does not choose the agent for this command, which would act on the one with the admin socket "n1.admin"; pass --admin-socket`
 	for command, changesOneAgent := range map[string]bool{
 		"admin drain": true, "admin drain --cancel": true, "admin recover": true, "admin follow": true, "admin disown": true,
-		"admin forget-founder c0ffee": true, "admin init": true, "snapshot restore file": true,
+		"admin forget-founder c0ffee": true, "admin init --timeout 1ms": true, "snapshot restore file": true,
 		"admin voters 3": false, "admin force-release a": false, "snapshot save file": false,
 	} {
 		wantCode, _, _ := typed(strings.Fields(command)...)
