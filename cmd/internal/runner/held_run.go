@@ -370,7 +370,7 @@ func (h *heldRun) stop(cause error, killAt time.Duration) {
 	}
 	switch {
 	case h.job.ended && len(left) > 0:
-		h.printMessage("%q: %v; stopping the processes that the command left running (%s); check for unfinished work, and make the command wait for them, or start them with setsid to let them go on without the lock",
+		h.printMessage("%q: %v; stopping the processes that the command left running (%s); check for unfinished work, and make the command wait for them, or to let them go on without the lock, "+startDetached,
 			h.cfg.Lock, cause, idsOf(left))
 	case !h.job.ended && cause != errTooLong: // --hold-at-most is reported once, at the end
 		h.printMessage("%q: %v; stopping the command", h.cfg.Lock, cause)

@@ -19,6 +19,9 @@ const (
 	leftoversMax = 10 * time.Minute
 )
 
+// startDetached is the advice for a daemon. If it kept the command's output, a tee that copies it would never end.
+const startDetached = "start them with setsid and their own output, as in setsid DAEMON >LOG 2>&1 &"
+
 // errInterrupted is the cause if a signal has ended the wait for leftovers.
 var errInterrupted = errors.New("raftlock run got a signal")
 
@@ -41,7 +44,7 @@ func (r *run) nameLeftovers(which string) {
 	if r.cfg.Terms.AtMost > 0 {
 		limit = "or until --hold-at-most expires"
 	}
-	r.printMessage("%q: the command has left processes running (%s); the lock is kept until they end, %s; if they are not part of the work, stop them in the command, or start them with setsid",
+	r.printMessage("%q: the command has left processes running (%s); the lock is kept until they end, %s; if they are not part of the work, stop them in the command, or "+startDetached,
 		r.cfg.Lock, which, limit)
 }
 
