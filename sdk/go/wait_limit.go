@@ -3,7 +3,6 @@ package raftlock
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
@@ -50,7 +49,7 @@ func within[T any](ctx context.Context, limit waitLimit, call func(context.Conte
 	defer cancel()
 	taken, err := call(limited)
 	if limit.atLeast > 0 && errors.Is(err, context.DeadlineExceeded) && !sameDeadline(ctx, limited) {
-		err = fmt.Errorf("%w (a try with a minimum time of %v gives up after %v)", err, limit.atLeast, limit.after)
+		err = trylimit.Explain(err, limit.atLeast)
 	}
 	return taken, err
 }

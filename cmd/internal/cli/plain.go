@@ -19,6 +19,7 @@ import (
 	"github.com/raftlock/raftlock/cmd/internal/runner"
 	"github.com/raftlock/raftlock/internal/plainowner"
 	"github.com/raftlock/raftlock/internal/traceparent"
+	"github.com/raftlock/raftlock/internal/trylimit"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -38,6 +39,8 @@ type acquisition struct {
 	quiet    bool
 	// granted is called when the lock is held, before its token is printed. It may be nil.
 	granted func(context.Context, *raftlock.Client, raftlock.PlainLock) error
+	// giveUp is set by limitTry.
+	giveUp time.Time
 }
 
 func newAcquire(g *global) *cobra.Command {
@@ -131,6 +134,7 @@ func (a *acquisition) run(cmd *cobra.Command, lock string) error {
 	ctx, done := interruptible(cmd.Context())
 	defer done()
 	cmd.SetContext(ctx)
+	a.limitTry()
 	err := withSignalStatus(ctx, a.printToken(cmd, a.req.TTL, a.req.Wait, func(ctx context.Context, c *raftlock.Client) (raftlock.PlainLock, error) {
 		l, err := a.awaitUnlessInterrupted(ctx, c, cmd.ErrOrStderr())
 		if err == nil && a.granted != nil {
@@ -149,6 +153,14 @@ func (a *acquisition) run(cmd *cobra.Command, lock string) error {
 	return err
 }
 
+// limitTry gives a try with a minimum time one limit for reaching the agent and for its answer, whatever --timeout allows.
+func (a *acquisition) limitTry() {
+	if a.req.Wait == 0 && a.req.HoldAtLeast > 0 {
+		limit := trylimit.Of(a.req.HoldAtLeast)
+		a.timeout, a.giveUp = min(a.timeout, limit), time.Now().Add(limit)
+	}
+}
+
 // awaitUnlessInterrupted is await, but a signal that arrives with the grant wins, as when a suspended
 // waiter is killed. The lock is not released, because an earlier command with this request id may use it.
 func (a *acquisition) awaitUnlessInterrupted(ctx context.Context, c *raftlock.Client, stderr io.Writer) (raftlock.PlainLock, error) {
@@ -165,6 +177,11 @@ func (a *acquisition) awaitUnlessInterrupted(ctx context.Context, c *raftlock.Cl
 // await acquires the lock. While waiting, it prints the holder or other cause of the delay to
 // stderr.
 func (a *acquisition) await(ctx context.Context, c *raftlock.Client, stderr io.Writer) (raftlock.PlainLock, error) {
+	if !a.giveUp.IsZero() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, a.giveUp)
+		defer cancel()
+	}
 	waiting, over := context.WithCancel(ctx)
 	var notice sync.WaitGroup
 	var refused atomic.Bool

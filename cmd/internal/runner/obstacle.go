@@ -180,6 +180,9 @@ func (r *run) overdue(err error) error {
 	if r.cfg.Try {
 		text = fmt.Sprintf("no answer for %v", r.cfg.Answer)
 	}
+	if limit, _ := r.cfg.tryLimit(); r.reachedTryLimit() {
+		text = fmt.Sprintf("no answer for %v, the limit of a try with this minimum time", limit)
+	}
 	switch {
 	case errors.Is(err, raftlock.ErrNoQuorum):
 		return errors.New(text + ": " + health.Unreachable(raftlockv1.Reason_REASON_NO_QUORUM) + next)
