@@ -5,9 +5,7 @@
 //		r, writes := request.(*reports.WriteRequest)
 //		return r.GetName(), writes // other methods need no token
 //	}
-//	server := grpc.NewServer(
-//		grpc.ChainUnaryInterceptor(grpcguard.Unary(tokens, resource)),
-//		grpc.ChainStreamInterceptor(grpcguard.Stream(tokens, resource)))
+//	server := grpc.NewServer(grpc.ChainUnaryInterceptor(grpcguard.Unary(tokens, resource)))
 //
 // The client sends the token of its lock with each call:
 //
@@ -27,10 +25,17 @@
 // with an older token can come in between. The handler's context has no deadline, and does not end
 // when the caller leaves (see guard.Guard.Do). A handler that runs for 10 s is logged.
 //
-// A stream does not block other calls, because it can last for hours. Each message that the handler
-// receives is checked, and the first stale one ends the stream. But the handler may still be
-// processing a message when a newer holder's call arrives. To prevent that, call guard.Guard.Do in
-// the handler.
+// # Streams
+//
+// The interceptor does not guard streams, because only their handler knows when a write has ended.
+// That handler calls [Do] for each write:
+//
+//	err := grpcguard.Do(stream.Context(), tokens, request.GetName(), func(ctx context.Context) error {
+//		return store.Write(ctx, request)
+//	})
+//	if err != nil {
+//		return err
+//	}
 //
 // # What it does not promise
 //
@@ -78,50 +83,30 @@ func Unary(g *guard.Guard, resource Resource) grpc.UnaryServerInterceptor {
 		if !guarded {
 			return handle(ctx, request)
 		}
-		token, err := tokenOf(ctx)
-		if err != nil {
-			return nil, err
-		}
-		var handled error // the handler's error, kept separate from the guard's
-		err = g.Do(ctx, name, token, func(ctx context.Context) error {
-			reply, handled = handle(ctx, request)
-			return nil
+		err = Do(ctx, g, name, func(ctx context.Context) (err error) {
+			reply, err = handle(ctx, request)
+			return err
 		})
-		if err != nil {
-			return nil, statusOf(err)
-		}
-		return reply, handled
+		return reply, err
 	}
 }
 
-// Stream returns an interceptor that checks each message that a handler receives from a stream.
-func Stream(g *guard.Guard, resource Resource) grpc.StreamServerInterceptor {
-	return func(server any, stream grpc.ServerStream, call *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-		return handle(server, &guardedStream{stream, g, resource, call.FullMethod})
-	}
-}
-
-type guardedStream struct {
-	grpc.ServerStream
-	guard    *guard.Guard
-	resource Resource
-	method   string
-}
-
-// RecvMsg hides a message from the handler if its token is stale.
-func (s *guardedStream) RecvMsg(message any) error {
-	if err := s.ServerStream.RecvMsg(message); err != nil {
-		return err
-	}
-	name, guarded := s.resource(s.method, message)
-	if !guarded {
-		return nil
-	}
-	token, err := tokenOf(s.Context())
+// Do runs write under guard.Guard.Do, with the token of the call that ctx belongs to. In a stream, ctx is the
+// stream's context. Do returns the error of write unchanged, or a refusal with one of this package's codes.
+// Do not call it for the same resource from a handler that Unary guards, because it would wait for itself.
+func Do(ctx context.Context, g *guard.Guard, resource string, write func(context.Context) error) error {
+	token, err := tokenOf(ctx)
 	if err != nil {
 		return err
 	}
-	return statusOf(s.guard.Check(name, token))
+	var written error // kept separate from the guard's error
+	if err := g.Do(ctx, resource, token, func(ctx context.Context) error {
+		written = write(ctx)
+		return nil
+	}); err != nil {
+		return statusOf(err)
+	}
+	return written
 }
 
 func tokenOf(ctx context.Context) (uint64, error) {
@@ -138,8 +123,6 @@ func tokenOf(ctx context.Context) (uint64, error) {
 
 func statusOf(err error) error {
 	switch {
-	case err == nil:
-		return nil
 	case errors.Is(err, guard.ErrStale):
 		return status.Error(codes.FailedPrecondition, err.Error())
 	case errors.Is(err, guard.ErrInvalid):

@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -22,6 +24,7 @@ import (
 // store is a server that counts what reaches it.
 type store struct {
 	testpb.UnimplementedTestServiceServer
+	tokens *guard.Guard
 	writes int
 }
 
@@ -39,12 +42,18 @@ func (s *store) UnaryCall(_ context.Context, r *testpb.SimpleRequest) (*testpb.S
 
 func (s *store) FullDuplexCall(stream grpc.BidiStreamingServer[testpb.StreamingOutputCallRequest, testpb.StreamingOutputCallResponse]) error {
 	for {
-		if _, err := stream.Recv(); errors.Is(err, io.EOF) {
+		r, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
 			return err
 		}
-		s.writes++
+		if err := grpcguard.Do(stream.Context(), s.tokens, string(r.GetPayload().GetBody()), func(context.Context) error {
+			s.writes++
+			return nil
+		}); err != nil {
+			return err
+		}
 		if err := stream.Send(&testpb.StreamingOutputCallResponse{}); err != nil {
 			return err
 		}
@@ -63,8 +72,8 @@ func resource(_ string, request any) (string, bool) {
 // serve starts a server in this process.
 func serve(t *testing.T, g *guard.Guard) (*store, testpb.TestServiceClient) {
 	t.Helper()
-	s, l := &store{}, bufconn.Listen(1<<16)
-	server := grpc.NewServer(grpc.UnaryInterceptor(grpcguard.Unary(g, resource)), grpc.StreamInterceptor(grpcguard.Stream(g, resource)))
+	s, l := &store{tokens: g}, bufconn.Listen(1<<16)
+	server := grpc.NewServer(grpc.UnaryInterceptor(grpcguard.Unary(g, resource)))
 	testpb.RegisterTestServiceServer(server, s)
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(server.Stop)
@@ -170,26 +179,27 @@ func TestAHandlerOutlastsItsCaller(t *testing.T) {
 	}
 }
 
-// oneMessage is a stream with the token 7.
-type oneMessage struct{ grpc.ServerStream }
-
-func (oneMessage) Context() context.Context {
-	return metadata.NewIncomingContext(context.Background(), metadata.Pairs(grpcguard.Key, "7"))
-}
-
-func (oneMessage) RecvMsg(any) error { return nil }
-
-// A message that a stream has received does not block the next holder. Only Do refuses its write then.
-func TestAStreamNeedsDoToOrderItsWrites(t *testing.T) {
-	g := guard.InMemory()
-	err := grpcguard.Stream(g, resource)(nil, oneMessage{}, &grpc.StreamServerInfo{}, func(_ any, stream grpc.ServerStream) error {
-		write := func(context.Context) error { return nil }
-		if err := errors.Join(stream.RecvMsg(&testpb.SimpleRequest{Payload: payload("a")}), g.Do(t.Context(), "a", 8, write)); err != nil {
-			t.Fatal(err)
+func TestNewerCallWaitsForTheWriteOfAStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, last := guard.InMemory(), make(chan string, 2)
+		from := func(token string) context.Context {
+			return metadata.NewIncomingContext(t.Context(), metadata.Pairs(grpcguard.Key, token))
 		}
-		return g.Do(stream.Context(), "a", 7, write)
+		go func() {
+			_ = grpcguard.Do(from("7"), g, "a", func(context.Context) error {
+				time.Sleep(time.Second)
+				last <- "7"
+				return nil
+			})
+		}()
+		synctest.Wait()
+		_, err := grpcguard.Unary(g, resource)(from("8"), &testpb.SimpleRequest{Payload: payload("a")}, &grpc.UnaryServerInfo{},
+			func(context.Context, any) (any, error) {
+				last <- "8"
+				return nil, nil
+			})
+		if order := <-last + <-last; err != nil || order != "78" {
+			t.Errorf("the tokens wrote in the order %s: %v", order, err)
+		}
 	})
-	if !errors.Is(err, guard.ErrStale) {
-		t.Errorf("the late write: %v", err)
-	}
 }

@@ -27,6 +27,9 @@
 // apply a cancelled write, after the next holder's. It does end with the caller once the request's
 // body has broken off, or the handler streams its answer.
 //
+// So write to your store before you flush the answer or send more than 4 KiB of it. After that, a caller that
+// leaves cancels the write, and the store can apply it late. If you must write later, use context.WithoutCancel.
+//
 // http.TimeoutHandler belongs outside the guard, like all middleware that returns before its handler:
 //
 //	http.TimeoutHandler(httpguard.Handler(tokens, resource, write), time.Minute, "")
