@@ -15,10 +15,12 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"log"
+	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -88,29 +90,30 @@ func (s *reportStore) get() string {
 // firstWorker checks its lock right before it writes. A pause after the check
 // still makes the write late.
 func firstWorker(ctx context.Context, store string) error {
-	session, err := raftlock.NewSession(ctx, raftlock.WithTTL(ttl))
+	client, err := raftlock.NewClient(raftlock.WithTTL(ttl), raftlock.WithLogger(slog.New(slog.DiscardHandler)))
 	if err != nil {
 		return err
 	}
-	defer func() { _ = session.Close(ctx) }()
-	lock, err := session.Lock(ctx, lockName)
-	if err != nil {
+	defer func() { _ = client.Close() }()
+	err = client.Do(ctx, lockName, func(ctx context.Context, lock *raftlock.Lock) error {
+		token, err := lock.Token() // the lock is held: Token has just checked the clock
+		if err != nil {
+			return err
+		}
+		fmt.Println("holds", token)
+		// The worker is paused here. It continues when a line arrives on stdin.
+		_, _ = bufio.NewReader(os.Stdin).ReadString('\n')
+		// The loss ends ctx, but maybe not before the write. This example always sends it.
+		status, err := put(context.WithoutCancel(ctx), store, "by the first worker", token)
+		if err == nil {
+			fmt.Println("wrote", status)
+		}
 		return err
+	})
+	if errors.Is(err, raftlock.ErrLost) { // as expected, and too late to stop the write
+		return nil
 	}
-	defer lock.StartUnlock()
-	token, err := lock.Token() // the lock is held: Token has just checked the clock
-	if err != nil {
-		return err
-	}
-	fmt.Println("holds", token)
-	// The worker is paused here. It continues when a line arrives on stdin.
-	_, _ = bufio.NewReader(os.Stdin).ReadString('\n')
-	status, err := put(ctx, store, "by the first worker", token)
-	if err != nil {
-		return err
-	}
-	fmt.Println("wrote", status)
-	return nil
+	return err
 }
 
 func put(ctx context.Context, store, text string, token uint64) (status int, err error) {
@@ -179,27 +182,24 @@ func story(ctx context.Context, withoutGuard bool) error {
 }
 
 func secondWorker(ctx context.Context, store string) error {
-	session, err := raftlock.NewSession(ctx, raftlock.WithTTL(ttl))
+	client, err := raftlock.NewClient(raftlock.WithTTL(ttl))
 	if err != nil {
 		return err
 	}
-	defer func() { _ = session.Close(ctx) }()
+	defer func() { _ = client.Close() }()
 	asked := time.Now()
-	lock, err := session.Lock(ctx, lockName)
-	if err != nil {
+	return client.Do(ctx, lockName, func(ctx context.Context, lock *raftlock.Lock) error {
+		token, err := lock.Token()
+		if err != nil {
+			return err
+		}
+		fmt.Printf("the second worker holds with token %d, after %s\n", token, time.Since(asked).Round(10*time.Millisecond))
+		status, err := put(ctx, store, "by the second worker", token)
+		if err == nil {
+			fmt.Printf("the second worker writes: %d %s\n", status, http.StatusText(status))
+		}
 		return err
-	}
-	token, err := lock.Token()
-	if err != nil {
-		return err
-	}
-	fmt.Printf("the second worker holds with token %d, after %s\n", token, time.Since(asked).Round(10*time.Millisecond))
-	status, err := put(ctx, store, "by the second worker", token)
-	if err != nil {
-		return err
-	}
-	fmt.Printf("the second worker writes: %d %s\n", status, http.StatusText(status))
-	return lock.Unlock(ctx)
+	})
 }
 
 // worker is the process of the first worker.

@@ -4,19 +4,20 @@
 //	client, err := raftlock.NewClient()
 //	...
 //	defer client.Close()
-//	lock, err := client.Lock(ctx, "nightly-report")
-//	...
-//	defer func() { err = cmp.Or(err, lock.Unlock(ctx)) }() // it reports a lost lock
-//	token, err := lock.Token() // send it with every write; the store refuses lower ones
+//	err = client.Do(ctx, "nightly-report", func(ctx context.Context, lock *raftlock.Lock) error {
+//		token, err := lock.Token() // send it with every write; the store refuses lower ones
+//		...
+//	})
 //
 // Most programs need only these:
 //
 //   - [NewClient] returns a client, which renews its locks until [Client.Close]. Keep one for the life of the process.
-//   - [Client.Lock] waits for a lock. [Client.TryLock] fails with [ErrHeld] if the lock is taken.
+//   - [Client.Do] waits for a lock, and holds it while your function runs. The function's context ends with
+//     yours, and when the lock is lost. [Client.TryDo] skips the function if the lock is taken.
 //   - [Lock.Token] returns the fencing token, or [ErrLost] if the lock is lost.
-//   - [Lock.Context] is cancelled when the lock is lost, but not with your own context. Its example
-//     shows how to stop your work with either.
-//   - [Lock.Unlock] releases the lock.
+//   - [WithWaitAtMost] limits the wait. The call then fails with [ErrBusy] or [ErrUnavailable].
+//   - [Client.Lock] and [Client.TryLock] return a handle, for work that does not fit into one function.
+//     [Lock.Unlock] releases it, and reports a loss.
 //   - [WithSocket] says where the agent is, and [WithTTL] how long a lock lasts without a renewal.
 //
 // The rest is for other kinds of locks, for looking at locks and the cluster, and for locks that
@@ -58,9 +59,9 @@
 //
 // # Exec
 //
-// Close every client and session before syscall.Exec. The agent sees no exit and keeps the sessions, but the
-// new program cannot resume them. Their locks would block everybody, the new program included,
-// until the TTL has passed. Child processes (os/exec) need no such care.
+// Unlock your locks, and close every client and session, before syscall.Exec. The agent sees no exit and keeps
+// the sessions, but the new program cannot resume them. Their locks would block everybody, the new program
+// included, until the TTL has passed. Child processes (os/exec) need no such care.
 //
 // # Other kinds of locks
 //
@@ -83,9 +84,9 @@
 // A Session has three goroutines, and Close waits for all of them: run (dials, sends, sends
 // heartbeats), a reader for the current stream, and watchDeadlines (marks locks as lost when their
 // deadline passes). A Member has two: run and a reader. A Client has those of its own session,
-// and gRPC's for its shared connection. They end with Client.Close. An election has one while it
-// waits or works. If its work outlasts the grace of Close, the session's goroutines and one more go on until
-// that work returns. None of these calls your logger: another goroutine does, while there are lines to log.
+// and gRPC's for its shared connection. They end with Client.Close. An election or a call of Do has one
+// while it waits or works. If its work outlasts the grace of Close, the session's goroutines and one more go on
+// until that work returns. None of these calls your logger: another goroutine does, while there are lines to log.
 //
 // The SDK calls your logger, your dialer and your tracer provider only while it holds no
 // mutex. The functions of WithClock and WithRand may be called with a mutex held, so they must not

@@ -18,44 +18,55 @@ func write(_ context.Context, token uint64) error {
 // The lock protects some work. The work sends its token to the store, so that the store
 // can refuse late writes.
 func Example() {
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
 	client, err := raftlock.NewClient() // one client is enough for the whole process
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer client.Close()
 
-	lock, err := client.Lock(ctx, "nightly-report")
-	if err != nil {
-		log.Print(err)
-		return
-	}
-	defer func() {
-		if err := lock.Unlock(ctx); err != nil {
-			log.Print(err) // the lock may have been lost during the work
+	err = client.Do(context.Background(), "nightly-report", func(ctx context.Context, lock *raftlock.Lock) error {
+		token, err := lock.Token()
+		if err != nil {
+			return err // the lock was lost in the meantime
 		}
-	}()
-
-	token, err := lock.Token()
+		return write(ctx, token) // ctx ends when the lock is lost
+	}, raftlock.WithWaitAtMost(30*time.Second))
 	if err != nil {
-		log.Print(err) // the lock was lost in the meantime
-		return
-	}
-	if err := write(lock.Context(), token); err != nil { // the context ends when the lock is lost
 		log.Print(err)
 	}
 }
 
-// The work stops when the lock is lost, and also when the caller's context ends.
-func ExampleLock_Context() {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute) // or that of a request or an errgroup
+// Cron starts this job on every host at midnight, and one host runs it.
+func ExampleClient_TryDo() {
+	client, err := raftlock.NewClient(raftlock.StandIn()) // an application leaves this option out
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+
+	ran, err := client.TryDo(context.Background(), "midnight-report", func(ctx context.Context, lock *raftlock.Lock) error {
+		token, err := lock.Token()
+		if err != nil {
+			return err
+		}
+		return write(ctx, token)
+	}, raftlock.WithHoldAtLeast(5*time.Minute))
+	fmt.Println(ran, err)
+	// Output:
+	// written with token 1
+	// true <nil>
+}
+
+// A handle is for work that does not fit into one function.
+func ExampleClient_Lock() {
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second) // it limits only the wait
 	defer cancel()
 	client, err := raftlock.NewClient()
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer client.Close()
+
 	lock, err := client.Lock(ctx, "import")
 	if err != nil {
 		log.Print(err)
@@ -67,13 +78,9 @@ func ExampleLock_Context() {
 		}
 	}()
 
-	work, stop := context.WithCancelCause(lock.Context())
-	defer stop(nil)
-	defer context.AfterFunc(ctx, func() { stop(context.Cause(ctx)) })()
-
 	token, err := lock.Token()
 	if err == nil {
-		err = write(work, token)
+		err = write(lock.Context(), token) // the context ends when the lock is lost
 	}
 	if err != nil {
 		log.Print(err)

@@ -16,7 +16,7 @@ var (
 	goPauses = []string{
 		"\ttx, err := db.BeginTx", "\tpause(\"before\")\n\ttx, err := db.BeginTx",
 		"\treturn true, tx.Commit()", "\tpause(\"inside\")\n\treturn true, tx.Commit()",
-		"defer func() { err =", `defer func() { pause("after"); err =`,
+		"sold, err = order(", `defer pause("after"); sold, err = order(`,
 		`"127.0.0.1:8000"`, `os.Getenv("ADDRESS")`,
 		`"log"`, `"log"; "os"`,
 		"func main() {", `func pause(point string) {

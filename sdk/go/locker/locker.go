@@ -5,7 +5,7 @@
 //	mu.Lock()
 //	defer mu.Unlock()
 //
-// Prefer raftlock.Client.Lock where you can: it takes a context and returns errors.
+// Prefer raftlock.Client.Do where you can: it takes a context and returns errors.
 //
 // # What a Locker does when something fails
 //
