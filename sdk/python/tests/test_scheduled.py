@@ -111,6 +111,7 @@ def test_a_task_of_a_scheduler_is_refused(wrap):
         ({"at_least": 2}, 5),
         ({"at_least": 0}, 10),
         ({"at_least": 300, "timeout": 7}, 7),
+        ({"at_least": 10, "timeout": 30}, 10),
         ({"at_least": 300, "timeout": None}, 150),
         ({"at_least": 0, "timeout": None}, None),
     ],

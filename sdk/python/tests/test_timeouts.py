@@ -56,7 +56,8 @@ def test_timeouts_without_a_limit(timeout):
 
 
 @pytest.mark.parametrize(
-    ("least", "timeout", "seconds"), [(60, None, 30), (60, -1, 30), (2, None, 5), (60, 45, 45), (60, 2, 2)]
+    ("least", "timeout", "seconds"),
+    [(60, None, 30), (60, -1, 30), (2, None, 5), (60, 45, 45), (60, 2, 2), (10, 30, 10), (2, 30, 5)],
 )
 def test_a_try_with_a_minimum_time_gives_up(least, timeout, seconds):
     with story() as c:

@@ -95,8 +95,8 @@ class Calls:
         wait: how many seconds to wait in the queue at most. With a wait, a TTL below one second
         is raised to one second.
 
-        timeout: how long to wait for an agent and a leader, beyond `wait`. Without a wait, None is as
-        in try_lock.
+        timeout: how long to wait for an agent and a leader, beyond `wait`. Without a wait,
+        hold_at_least limits it as in try_lock.
 
         Raises HeldError if another acquire holds the lock, RevokedError, WaitTimeout, and the other
         errors of lock. If `applied` is "unknown", the lock may be held until its TTL ends. To find out,

@@ -102,8 +102,8 @@ def scheduled(
 
     timeout: how long to wait for an agent and a leader. After that, the call raises a
     TimeoutError, and the job does not run. The default is half of at_least, but at least 5 s, so that a
-    host that has waited does not repeat the job. With at_least=0 it is 10 s. None, and the other errors,
-    are as in Client.try_lock.
+    host that has waited does not repeat the job. With at_least=0 it is 10 s. None, a time above
+    at_least, and the other errors are as in Client.try_lock.
 
     socket: as for Client.
 

@@ -34,14 +34,15 @@ def time_limit(timeout: float | timedelta | None) -> float | None:
 
 
 def try_limit(timeout: float | timedelta | None, hold_at_least: float | timedelta) -> float | None:
-    """Interpret the timeout of a try. With a minimum time, no limit means half of that time.
+    """Interpret the timeout of a try. With a minimum time, it is at most that time, and None is half of it.
 
     A try that waited longer for its agent could get the lock after another host's run, and repeat the job.
     """
     limit = time_limit(timeout)
-    if limit is None and hold_at_least:
-        return max(to_seconds("hold_at_least", hold_at_least) / 2, _TRY_LIMIT_MIN)
-    return limit
+    if not hold_at_least:
+        return limit
+    least = to_seconds("hold_at_least", hold_at_least)
+    return max(least / 2, _TRY_LIMIT_MIN) if limit is None else min(limit, max(least, _TRY_LIMIT_MIN))
 
 
 def is_timeout(timeout: float | timedelta | None) -> bool:
