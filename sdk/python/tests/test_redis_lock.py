@@ -456,17 +456,16 @@ def test_extend(client):
     assert lock.extend(300, replace_ttl=True)
     assert ttl() == 300
     for shorten in (lock.reacquire, lambda: lock.extend(2, replace_ttl=True), lambda: lock.extend(-100)):
-        with pytest.raises(raftlock.InvalidError, match="it has had 300 s"):
-            shorten()
-    assert ttl() == 300
+        assert shorten()
+    assert (ttl(), lock.owned()) == (300, True)
     lock.release()
 
 
-def test_a_lock_of_one_second_cannot_become_shorter_either(client):
-    lock = Lock(client, "redis/second", timeout=1)
-    lock.acquire()
-    with pytest.raises((raftlock.InvalidError, LockNotOwnedError)):  # on a slow host, it has expired
-        lock.extend(0.3, replace_ttl=True)
+def test_a_timeout_that_is_set_later_changes_nothing(client):
+    with Lock(client, "redis/later") as lock:
+        lock.timeout = 1
+        assert lock.reacquire()
+        assert client.get(lock.name).holder.session
 
 
 def test_time_can_always_be_added(client, monkeypatch):
@@ -475,12 +474,6 @@ def test_time_can_always_be_added(client, monkeypatch):
         assert lock.extend(10)
         assert lock.extend(60, replace_ttl=True)
         assert client.get(lock.name).ttl == 60
-
-
-@pytest.mark.parametrize("seconds", [33.3333333337, 100 / 3])
-def test_the_same_time_is_not_shorter(client, seconds):
-    with Lock(client, "redis/same", timeout=seconds) as lock:
-        assert lock.reacquire()
 
 
 def test_extend_a_lock_that_has_ended(client):

@@ -473,33 +473,23 @@ class BaseLock[C: (Client, AsyncClient)]:
             raise InvalidError(
                 f"additional_time must not extend the timeout beyond 24 h, got {additional_time!r}"
             )
-        return self._renew("extend", hold, ttl, may_round_up=more > 0 and not replace_ttl)
+        return self._renew("extend", hold, ttl)
 
     def _reacquire(self, token: bytes) -> Literal[True]:
         if self.timeout is None:
             raise LockError("Cannot reacquire a lock that has no timeout", self.name)
         return self._renew("reacquire", self._hold_with("reacquire", token), _ttl(self.timeout))
 
-    def _renew(self, verb: str, hold: Hold, ttl: float, may_round_up: bool = False) -> Literal[True]:
-        """Let the lock end in `ttl` seconds. As in Redis, a time that is not positive changes nothing."""
+    def _renew(self, verb: str, hold: Hold, ttl: float) -> Literal[True]:
+        """Let the lock last for at least `ttl` seconds. The cluster never lowers a TTL."""
         grant = hold.grant
         with self._errors_of_redis(verb, hold):
-            # The cluster never lowers a TTL, and a wait may have raised the lock's timeout to _WAIT_TTL_MIN.
-            raised = _WAIT_TTL_MIN if ttl >= _ttl(self.timeout) else 0.0
-            allowed = math.inf if may_round_up else max(ttl, raised) + 0.001
-            if ttl > 0 and isinstance(grant, PlainLock) and grant.ttl <= allowed:
+            if ttl > 0 and isinstance(grant, PlainLock):
                 ttl = max(ttl, TTL_MIN / SECOND)
                 hold.grant = self._client.renew(grant.name, grant.owner, ttl=ttl, token=grant.token)
-                return True
-            if not self._owned(hold):
+            elif not self._owned(hold):
                 raise LostError
-        if ttl <= 0:
-            return True
-        had = f"{grant.ttl:g} s" if isinstance(grant, PlainLock) else "no timeout"
-        raise InvalidError(
-            f"cannot {verb} lock {self.name!r} to {ttl:g} s, because it has had {had}, and its time cannot"
-            " become shorter. It is still held. Acquire it with the shortest time that you need"
-        )
+        return True
 
     @contextlib.contextmanager
     def _errors_of_redis(self, verb: str, hold: Hold) -> Iterator[None]:

@@ -23,8 +23,8 @@ What is different:
   a process may die, leave it out.
 - A timeout is 0.2 s to 24 h, and at least 1 s if acquire had to wait. 0 means no timeout. All times
   can be timedeltas.
-- A lock's time cannot become shorter. If it has once had 60 s, extend and reacquire raise InvalidError
-  if you set less or subtract time. If you add time, it has at least 60 s from then.
+- A lock's time cannot become shorter. If it has once had 60 s, extend and reacquire give it at least
+  60 s from then, even if you ask for less.
 - Callers who wait get the lock in the order in which they came. `sleep` has no effect.
 - Another object or process can release or extend the lock by its token only if it has a timeout.
   Otherwise that raises InvalidError. The token is no secret: `raftlock get` shows it.
@@ -122,7 +122,7 @@ class Lock(BaseLock[Client]):
         """Add this many seconds to the lock's time or, with replace_ttl, count them from now.
 
         If the resulting time is not positive, nothing changes. Raises LockError if the lock has no
-        timeout, or as release does. Raises InvalidError if the time would become shorter.
+        timeout, or as release does.
         """
         return self._extend(self._token_to("extend"), additional_time, replace_ttl)
 
