@@ -1,10 +1,12 @@
 """The guard: it remembers the highest token of a resource and refuses lower ones."""
 
 import asyncio
+import contextlib
 import contextvars
 import os
 import sqlite3
 import threading
+from pathlib import Path
 
 import pytest
 from conftest import eventually, outputs, script
@@ -178,6 +180,23 @@ def test_guards_of_one_file_take_turns(tmp_path):
         written.append(1)
     thread.join()
     assert written == [1, 2]
+
+
+@pytest.mark.parametrize("options", [{"autocommit": True}, {"autocommit": False}, {"isolation_level": None}])
+def test_a_checked_write_is_stored_in_every_mode_of_the_connection(tmp_path: Path, options: dict) -> None:
+    path = tmp_path / "app.db"
+    with contextlib.closing(sqlite3.connect(path, **options)) as db, db:
+        if db.autocommit is True:
+            with pytest.raises(raftlock.InvalidError, match="BEGIN IMMEDIATE"):
+                raftlock.Guard.check_within(db, "reports", 9)
+            assert not db.in_transaction
+            db.execute("BEGIN IMMEDIATE")
+        raftlock.Guard.check_within(db, "reports", 2)
+        db.execute("CREATE TABLE reports AS SELECT 'new'")
+        if db.autocommit is True:
+            db.execute("COMMIT")
+    with contextlib.closing(sqlite3.connect(path)) as db:
+        assert db.execute("SELECT * FROM reports").fetchall() == [("new",)]
 
 
 def test_check_and_write_are_one_step(tmp_path):

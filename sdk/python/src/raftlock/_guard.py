@@ -178,8 +178,16 @@ class Guard:
 
         The tokens are kept in the table raftlock_tokens of the caller's database. If no
         transaction is open, this begins one. On StaleTokenError the caller must roll back.
+
+        With autocommit=True, commit() does nothing, so begin and end the transaction in SQL yourself.
+        Otherwise this raises InvalidError.
         """
         if not connection.in_transaction:
+            if getattr(connection, "autocommit", None) is True:
+                raise InvalidError(
+                    "check_within needs a transaction, and this connection has autocommit=True:"
+                    " execute BEGIN IMMEDIATE before the check, and COMMIT after the write"
+                )
             connection.execute("BEGIN IMMEDIATE")
         connection.execute(_TABLE)
         _check(connection, resource, token)
