@@ -71,6 +71,40 @@ def test_a_generator_has_its_lock_and_its_caller_has_none(agent, client):
             raftlock.current_lock()
 
 
+POOLS = """
+import asyncio, contextvars, sys, threading, raftlock
+from concurrent.futures import ThreadPoolExecutor
+def name():
+    try:
+        return raftlock.current_lock().name
+    except raftlock.NotHeldError:
+        return None
+async def in_task():
+    return name()
+def job(name):
+    return raftlock.scheduled(name, at_least=0, at_most=60, socket=sys.argv[1])
+pool = ThreadPoolExecutor(1)
+@job("work/second")
+async def second():
+    print(pool.submit(name).result(), pool.submit(asyncio.run, in_task()).result())
+    print(await asyncio.to_thread(name), await asyncio.create_task(in_task()))
+    print(pool.submit(contextvars.copy_context().run, name).result())
+@job("work/first")
+def first():
+    print(pool.submit(name).result(), pool.submit(job("work/third")(name)).result())
+    (thread := threading.Thread(target=asyncio.run, args=[second()])).start()
+    thread.join()
+first()
+"""
+
+
+@pytest.mark.parametrize("inherit", ["0", "1"])
+def test_a_thread_of_a_pool_belongs_to_no_job(agent, monkeypatch, inherit):
+    monkeypatch.setenv("PYTHON_THREAD_INHERIT_CONTEXT", inherit)
+    said = "None work/third\nNone None\nwork/second work/second\nwork/second\n"
+    assert outputs(script(POOLS, agent.socket)) == (said, "")
+
+
 def test_an_error_in_the_block_of_a_term_ends_run(client):
     def work(term, _):
         with term:

@@ -30,11 +30,12 @@ class Entrant:
         if self._task is None:
             return self._job is not None and caller._job is not None and self._job is not caller._job
         if caller._task is None:
-            return _loop_runs()  # the caller is a callback
+            return loop_runs()  # the caller is a callback
         return self._task() is not caller._task()
 
 
-def _loop_runs() -> bool:
+def loop_runs() -> bool:
+    """Whether an event loop of asyncio runs in this thread. This imports nothing."""
     running_loop = getattr(sys.modules.get("asyncio"), "_get_running_loop", None)
     return running_loop is not None and running_loop() is not None
 
@@ -42,7 +43,7 @@ def _loop_runs() -> bool:
 def running_task() -> object:
     """Return the task of asyncio or Trio, or the greenlet of gevent, that runs now. This imports nothing."""
     modules = sys.modules
-    if _loop_runs():
+    if loop_runs():
         return modules["asyncio"].current_task()
     if "trio" in modules:
         with contextlib.suppress(AttributeError, RuntimeError):  # it is being imported, or no task runs

@@ -6,6 +6,7 @@ Elections and scheduled jobs, with threads or asyncio, all make a Work for each 
 import contextlib
 import functools
 import math
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -17,6 +18,7 @@ from raftlock._errors import NotHeldError
 from raftlock._event import Event
 from raftlock._lock import Lock
 from raftlock._log import log_later
+from raftlock._reentry import loop_runs
 from raftlock._session import OUTLASTS_GRACE, can_wait
 from raftlock._timeouts import time_limit
 
@@ -25,13 +27,28 @@ DEFAULT_GRACE = 5.0
 # After how many seconds there is a warning about work that should have stopped, or whose result still runs.
 OVERDUE_AFTER = 10.0
 
-# The work that this thread or task belongs to. The innermost comes last.
-_running: ContextVar[tuple[Work, ...]] = ContextVar("raftlock work", default=())
+# The work that this thread or task belongs to, with the innermost last, and the thread that has begun it.
+_running: ContextVar[tuple[tuple[Work, ...], int]] = ContextVar("raftlock work", default=((), 0))
+_probe: ContextVar[object] = ContextVar("raftlock probe")
 
 
 def running_work() -> tuple[Work, ...]:
     """Return the work that the caller belongs to."""
-    return _running.get()
+    works, thread = _running.get()
+    return () if works and thread != threading.get_ident() and _is_only_inherited() else works
+
+
+def _is_only_inherited() -> bool:
+    """Whether the caller has its work only because that work has started this thread.
+
+    In free-threaded Python, a thread begins with a copy of its starter's context. So a pool's thread would
+    belong for ever to the job that first used it. A call of asyncio.to_thread brings a context of its own.
+    """
+    first = getattr(threading.current_thread(), "_context", None)
+    if not sys.flags.thread_inherit_context or first is None or first.get(_running) is not _running.get():
+        return False
+    with _probe.set(mark := object()):
+        return first.get(_probe) is mark or loop_runs()  # a loop's tasks have copies of the first context
 
 
 def current_lock() -> Lock:
@@ -46,7 +63,7 @@ def current_lock() -> Lock:
 
     Raises NotHeldError anywhere else.
     """
-    if not (works := _running.get()):
+    if not (works := running_work()):
         raise NotHeldError("current_lock() needs a caller inside a scheduled job or an election's run")
     return works[-1].lock
 
@@ -111,7 +128,7 @@ class Work:
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
         """Mark the code in this block as the work."""
-        before = _running.set((*_running.get(), self))
+        before = _running.set(((*running_work(), self), threading.get_ident()))
         try:
             yield
         finally:
@@ -120,7 +137,7 @@ class Work:
 
     def is_calling(self) -> bool:
         """Whether the caller is this work, and so must not wait for it."""
-        return self in _running.get() and not self.over.is_set()
+        return self in running_work() and not self.over.is_set()
 
     def can_be_awaited(self) -> bool:
         """Whether the caller may wait for `over`. The work itself may not, nor may some finalizers."""
