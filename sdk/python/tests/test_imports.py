@@ -58,3 +58,32 @@ def test_asyncio_and_sqlite_are_loaded_when_they_are_used():
     without_traces = "import sys; sys.modules['opentelemetry'] = None"  # some versions import asyncio
     process = script(f"{without_traces}; import raftlock; {show}; from raftlock import *; {show}")
     assert outputs(process) == ("[]\n['asyncio', 'sqlite3']\n", "")
+
+
+ALL_LAZY = """
+import sys
+asked = set()
+# A filter with this module's globals would keep them from being finalized.
+sys.set_lazy_imports_filter(eval("lambda importer, *_: asked.add(importer) or True", {"asked": asked}))
+import raftlock
+class Service:
+    def __del__(self):
+        valid = self.held.valid()
+        self.held.release()
+        self.client.close()
+        print(valid)
+service = Service()
+client = service.client = raftlock.Client(sys.argv[1], ttl=3600, lease_on_exit=True)
+print(client.get("imports/lazy").held)
+try:
+    client.release("imports/lazy", "nobody")
+except raftlock.RaftLockError:
+    print("refused", len(asked) > 3)
+service.held = client.lock("imports/lazy")
+"""
+
+
+def test_all_imports_can_be_lazy(agent, client, monkeypatch):
+    monkeypatch.setenv("PYTHON_LAZY_IMPORTS", "all")
+    assert outputs(script(ALL_LAZY, agent.socket)) == ("False\nrefused True\nTrue\n", "")
+    assert not client.get("imports/lazy").held

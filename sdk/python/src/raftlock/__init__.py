@@ -115,10 +115,12 @@ marked * are also builtin TimeoutErrors.
 #   _aio, _aio_lock                      the same for asyncio
 #   _requeue, _outer                     when a lock call queues again
 #   _work, _results                      how managed work is told to stop, and when it has ended
+#   _closing                             how close waits for the users of the locks
 #   _reentry                             which tasks of a thread may re-enter its lock
 #   _threads, _cancels                   blocking calls for tasks; who has cancelled a task
 
 from raftlock._client import DEFAULT_TTL, Client
+from raftlock._eager import keep_imports_eager
 from raftlock._errors import (
     BusyError,
     CancelledError,
@@ -166,6 +168,9 @@ lazy from raftlock._aio_lock import AsyncLock, AsyncLocks
 lazy from raftlock._election import AsyncElection, Election, Leader
 lazy from raftlock._guard import Guard
 lazy from raftlock._scheduled import SKIPPED, scheduled
+
+keep_imports_eager()  # if all imports are lazy, none of those above has happened yet
+del keep_imports_eager
 
 __all__ = [
     "DEFAULT_TTL",
