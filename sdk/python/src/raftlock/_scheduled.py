@@ -73,9 +73,7 @@ def scheduled(
     Give each job its own thread or worker, as the recipes in docs/schedulers.md do. A call that has waited
     behind another job for longer than at_least repeats the run.
 
-    Put this decorator below the scheduler's, which would otherwise call the job without the lock. A task
-    object, such as Celery's or huey's, raises TypeError. APScheduler's and schedule's decorators return the
-    function itself, so there the wrong order goes unnoticed.
+    Put this decorator below the scheduler's, which would otherwise call the job without the lock.
 
     Schedule the job by the clock, as with a crontab. An interval counts from each process's start, so
     every host would run the job. Put the whole job into the function: its caller runs on every host.
