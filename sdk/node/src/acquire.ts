@@ -12,15 +12,8 @@ const LOOKS = PATIENCE_MS / LOOK_MS;
 
 /** Waits for a lock, or with once only tries it. The options have been checked. */
 export async function acquire(session: Session, name: string, options: LockOptions, once: boolean): Promise<Lock> {
-  const {
-    signal,
-    timeoutMs = once ? PATIENCE_MS : 0,
-    holdAtLeastMs,
-    holdAtMostMs,
-    traceparent,
-    tracestate,
-    ...same
-  } = options;
+  const { signal, timeoutMs: wanted, holdAtLeastMs, holdAtMostMs, traceparent, tracestate, ...same } = options;
+  const timeoutMs = once ? limitOfTry(wanted, holdAtLeastMs) : wanted;
   if (signal?.aborted) throw signal.reason;
   session.warnings.checkMinimum(holdAtLeastMs);
   const given = givenTrace(session, traceparent, tracestate);
@@ -57,6 +50,11 @@ export async function acquire(session: Session, name: string, options: LockOptio
   const isFault = gaveUp ? session.trouble !== '' : reason !== 'HELD';
   span.end(() => ({ session: session.id, outcome: gaveUp ? 'cancelled' : 'refused' }), request.error, isFault);
   throw signal?.aborted ? signal.reason : request.error;
+}
+
+// A try that outwaits another host's minimum time would run the same job again.
+function limitOfTry(timeoutMs = PATIENCE_MS, holdAtLeastMs = 0): number {
+  return holdAtLeastMs > 0 ? Math.min(timeoutMs, Math.max(holdAtLeastMs, PATIENCE_MS)) : timeoutMs;
 }
 
 function whyQueued({ queued }: Request): string {

@@ -2,11 +2,10 @@
 import { inspect } from 'node:util';
 import { monotonic } from './clock.js';
 import { RaftLockError } from './error.js';
-import { finish } from './lazy.js';
 import type { Lock } from './lock.js';
 import { pause, type Signal } from './wait.js';
 import type { Warnings } from './warnings.js';
-import { isAbort, throwFailure, type Works } from './work.js';
+import { isAbort, type Works } from './work.js';
 
 /** Campaigns start at least this far apart, so that a failing one does not spin. */
 const CAMPAIGN_MS = 1000;
@@ -72,7 +71,7 @@ async function runTerm({ work, stop, closing, works, warnings }: Election, lock:
     const began = monotonic();
     try {
       if (lock.signal.aborted) return;
-      throwFailure((await finish(lock.name, await work(lock), warnings)).failures, lock.signal);
+      throwFailure((await works.finish(lock, await work(lock))).failures, lock.signal);
       wasShort = monotonic() - began < SHORT_TERM_MS && !lock.signal.aborted;
     } catch (error) {
       const wasOver = !lock.valid() || lock.revoked.aborted || closing.aborted;
@@ -84,6 +83,12 @@ async function runTerm({ work, stop, closing, works, warnings }: Election, lock:
   await works.run(lock, [stop, lock.revoked], term).catch(() => {}); // a loss has its own warning
   if (failures.length > 0) throw failures[0];
   return wasShort;
+}
+
+// Nobody gets a leader's result, so a rejection in it is the work's error. One that follows from the abort comes last.
+function throwFailure(failures: unknown[], signal: AbortSignal): void {
+  for (const failure of failures) if (!isAbort(failure, signal)) throw failure;
+  if (failures.length > 0) throw signal.reason;
 }
 
 function hasReason(error: unknown, reasons: string[]): boolean {

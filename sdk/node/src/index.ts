@@ -1,5 +1,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { acquire } from './acquire.js';
+import { Calls } from './calls.js';
+import { monotonic } from './clock.js';
 import { lead } from './election.js';
 import { RaftLockError } from './error.js';
 import type { Lock } from './lock.js';
@@ -20,6 +22,7 @@ export type Work<T> = (lock: Lock) => T;
 /** A client of the agent on this host. One is enough for a process. It is connected only while it is in use. */
 export class Client implements AsyncDisposable {
   readonly #session: Session;
+  readonly #calls = new Calls();
   readonly #works: Works;
   readonly #graceMs: number;
   readonly #closed = new AbortController();
@@ -30,7 +33,7 @@ export class Client implements AsyncDisposable {
     checkNoMore('new Client(options)', rest);
     const { socket, ttlMs, graceMs } = clientOptions(options);
     this.#session = new Session(socket, ttlMs);
-    this.#works = new Works(this.#session);
+    this.#works = new Works(this.#session, this.#calls);
     this.#graceMs = graceMs;
   }
 
@@ -40,30 +43,37 @@ export class Client implements AsyncDisposable {
    * Work that has used lock.signal also gets LOST after a revocation or close(), which abort that signal.
    * After LOST, the work's writes may have been committed.
    *
-   * If the work returns an array, a Set or a Map, the lock is kept until the promises in it have settled. A generator
-   * or a cold Observable would run after the unlock, so such a result is a TypeError.
+   * If the work returns an array, a Set or a Map, the lock is kept until the promises in it have settled, and a
+   * rejection gives a warning. A generator, a stream over one or a cold Observable would run after the unlock, so such
+   * a result is a TypeError.
    */
   withLock<T>(name: string, options: LockOptions, work: Work<T>): Promise<Awaited<T>>;
   withLock<T>(name: string, work: Work<T>): Promise<Awaited<T>>;
-  async withLock(name: string, ...rest: unknown[]): Promise<unknown> {
-    const [options, work] = optionsAndWork('withLock', name, rest);
-    return await this.#works.once(await acquire(this.#session, name, options, false), work);
+  withLock(name: string, ...rest: unknown[]): Promise<unknown> {
+    return this.#calls.add(name, async () => {
+      const [options, work] = optionsAndWork('withLock', name, rest);
+      return await this.#works.once(await acquire(this.#session, name, options, false), work);
+    });
   }
 
   /** Is like withLock, but if the lock is taken, it resolves to null and does not run the work. */
   tryWithLock<T>(name: string, options: LockOptions, work: Work<T>): Promise<Awaited<T> | null>;
   tryWithLock<T>(name: string, work: Work<T>): Promise<Awaited<T> | null>;
-  async tryWithLock(name: string, ...rest: unknown[]): Promise<unknown> {
-    const [options, work] = optionsAndWork('tryWithLock', name, rest);
-    const lock = await acquire(this.#session, name, options, true).catch(nullIfHeld);
-    return lock && (await this.#works.once(lock, work));
+  tryWithLock(name: string, ...rest: unknown[]): Promise<unknown> {
+    return this.#calls.add(name, async () => {
+      const [options, work] = optionsAndWork('tryWithLock', name, rest);
+      const lock = await acquire(this.#session, name, options, true).catch(nullIfHeld);
+      return lock && (await this.#works.once(lock, work));
+    });
   }
 
   /** Waits for the lock, and if necessary for the agent and a leader. Locks are not reentrant. */
   lock(name: string, options?: LockOptions): Promise<Lock>;
-  async lock(name: string, options?: LockOptions, ...rest: unknown[]): Promise<Lock> {
-    checkNoMore('lock(name, options)', rest);
-    return await acquire(this.#session, name, lockOptions(name, options), false);
+  lock(name: string, options?: LockOptions, ...rest: unknown[]): Promise<Lock> {
+    return this.#calls.add(name, async () => {
+      checkNoMore('lock(name, options)', rest);
+      return await acquire(this.#session, name, lockOptions(name, options), false);
+    });
   }
 
   /** Takes the lock if it is free, and resolves to null if it is not. */
@@ -82,12 +92,14 @@ export class Client implements AsyncDisposable {
    */
   lead(name: string, options: LeadOptions, work: Work<unknown>): Promise<never>;
   lead(name: string, work: Work<unknown>): Promise<never>;
-  async lead(name: string, ...rest: unknown[]): Promise<never> {
-    const [options, work] = optionsAndWork('lead', name, rest);
-    check(options.timeoutMs === undefined, 'lead has no timeoutMs: stop it with a signal', options.timeoutMs);
-    const campaign = () => acquire(this.#session, name, options, false);
-    const [works, { warnings }] = [this.#works, this.#session];
-    return await lead({ name, campaign, work, stop: options.signal, closing: this.#closed.signal, works, warnings });
+  lead(name: string, ...rest: unknown[]): Promise<never> {
+    return this.#calls.add(name, async () => {
+      const [options, work] = optionsAndWork('lead', name, rest);
+      check(options.timeoutMs === undefined, 'lead has no timeoutMs: stop it with a signal', options.timeoutMs);
+      const campaign = () => acquire(this.#session, name, options, false);
+      const [works, { warnings }] = [this.#works, this.#session];
+      return await lead({ name, campaign, work, stop: options.signal, closing: this.#closed.signal, works, warnings });
+    });
   }
 
   /** Resolves to who holds the lock, or to null if it is free. */
@@ -113,25 +125,35 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Ends all waits, aborts the signals of running work, and waits for that until the grace ends. Then all handles are
-   * invalid, and it releases all locks; if the agent cannot be reached in 5 s, they end with the TTL or the process.
+   * Ends all waits, aborts the signals of running work, and waits for that. Then all handles are invalid, and it waits
+   * until they are unlocked. One grace limits both waits. Then it releases all locks; if the agent cannot be reached in
+   * 5 s, they end with the TTL or the process.
    *
-   * If work still runs after the grace, it resolves, but the locks stay taken until that work returns or loses its
-   * lock, or the process exits. If the work itself calls it, it resolves at once, and continues in the background.
+   * If work or the block of an `await using` still runs after the grace, it resolves, but its lock stays taken until
+   * it ends, the lock is lost, or the process exits. If the work itself calls it, it resolves at once, and continues
+   * in the background.
    */
   close(): Promise<void>;
   close(...rest: unknown[]): Promise<void> {
     this.#session.warnings.ignored('close', rest);
     this.#closing ??= this.#close();
     this.#closed.abort();
-    return this.#works.isCaller ? Promise.resolve() : this.#closing;
+    return this.#works.callersLocks.length > 0 ? Promise.resolve() : this.#closing;
   }
 
   async #close(): Promise<void> {
+    const graceEnd = monotonic() + this.#graceMs;
     this.#session.beginClose();
     if (!this.#works.isIdle) await this.#works.close(this.#graceMs);
-    await this.#session.close(this.#works.holds);
+    await this.#session.close(this.#works.holds, this.#graceMs, graceEnd);
     this.#session.warnings.flush();
+  }
+
+  /** @internal */
+  static closeNow(client: Client): Promise<void> {
+    client.#session.beginClose();
+    client.#closed.abort();
+    return client.#session.closeNow();
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -1,44 +1,46 @@
 // Keeps what the work has returned from running after the unlock: see docs/work.md.
+import { Readable } from 'node:stream';
 import { types } from 'node:util';
 import { clearTimeout, OVERDUE_MS, setTimeout } from './wait.js';
 import type { Warnings } from './warnings.js';
 
 /** The result of work that has ended. */
 export interface Outcome<T> {
-  /** Why promises in the result were rejected. Whoever does not pass the result on must report this. */
+  result: T;
+  /** Why promises in the result were rejected. The wait has handled them, so Node.js does not report them. */
   failures: unknown[];
-  /** Returns the result. Call it only when its receiver can handle its rejections at once. */
-  take(): T;
 }
 
-/** How a promise has ended. */
-type Settled = { value: unknown } | { error: unknown };
+/** Chooses the promises to wait for. */
+type Filter = (promises: object[]) => object[];
+
+const MAX_ROW = 32;
 
 /** Waits for the promises in a collection, and refuses a result that runs only when somebody consumes it. */
-export async function finish<T>(lock: string, result: T, warnings: Warnings): Promise<Outcome<T>> {
+export async function finish<T>(lock: string, result: T, awaitable: Filter, warnings: Warnings): Promise<Outcome<T>> {
   const seen = new Set<unknown>();
-  const settled = new Map<unknown, Settled>();
+  const awaited = new Map<unknown, Promise<unknown>>();
   const failures: unknown[] = [];
   let lazy: string | undefined;
   const begin = (value: unknown) => {
     const found = search(value, seen);
     lazy ??= found.lazy;
-    return found.promises.map(settle);
+    return awaitable(found.promises).map(settle);
   };
-  const settle = async (promise: unknown): Promise<void> => {
+  const settle = async (thenable: object): Promise<void> => {
     try {
-      const value = await promise;
-      settled.set(promise, { value });
-      await Promise.all(begin(value));
+      const promise = Promise.resolve(thenable);
+      awaited.set(thenable, promise);
+      await Promise.all(begin(await promise));
     } catch (error) {
-      settled.set(promise, { error });
       failures.push(error);
     }
   };
   const waits = begin(result);
   if (waits.length > 0) {
     const slow = `lock "${lock}": the work has returned promises that are still pending after ${OVERDUE_MS / 1000} s`;
-    const timer = setTimeout(() => warnings.emit('pending', `${slow}. The call waits for them`), OVERDUE_MS).unref();
+    const advice = 'The call waits for them. If they need no lock, return them inside an object';
+    const timer = setTimeout(() => warnings.emit('pending', `${slow}. ${advice}`), OVERDUE_MS).unref();
     await Promise.all(waits);
     clearTimeout(timer);
   }
@@ -47,27 +49,30 @@ export async function finish<T>(lock: string, result: T, warnings: Warnings): Pr
     const advice = 'Consume it inside the work. If it needs no lock, return it inside an object';
     throw new TypeError(`lock "${lock}": ${what}. ${advice}`, failures.length > 0 ? { cause: failures[0] } : {});
   }
-  // This wait has handled each rejection. With a new promise, Node.js reports it if the caller does not look.
-  // A query builder needs one too, because it would run again for each await.
-  const needsNewPromises = failures.length > 0 || ![...settled.keys()].every(types.isPromise);
-  return { failures, take: () => (needsNewPromises ? (replace(result, settled, new Map()) as T) : result) };
+  // A query builder would run again for each await, so the caller gets a promise in its place.
+  return {
+    failures,
+    result: awaited.keys().every(types.isPromise) ? result : (replace(result, awaited, new Map()) as T),
+  };
 }
 
-// Looks at the result and into its collections. It skips the promises and collections in seen, and adds the others.
-function search(result: unknown, seen: Set<unknown>): { promises: unknown[]; lazy?: string } {
-  const promises: unknown[] = [];
+// Looks at the result and into its collections. With seen, it finds each promise once, and ends at a cycle.
+function search(result: unknown, seen: Set<unknown>): { promises: object[]; lazy?: string } {
+  const promises: object[] = [];
   const groups: unknown[][] = [[result]];
   let lazy: string | undefined;
   for (const group of groups) {
     for (const value of group) {
-      if (!canInspect(value) || seen.has(value)) continue;
+      if (!canInspect(value)) continue;
       try {
-        if (isCollection(value)) {
+        if (isRow(value)) {
+          if (value.some((cell) => typeof cell === 'object' && cell)) groups.push(value);
+        } else if (isCollection(value)) {
+          if (!seen.has(value)) groups.push(Array.isArray(value) ? Object.values(value) : [...value.values()]);
           seen.add(value);
-          groups.push(Array.isArray(value) ? Object.values(value) : [...value.values()]);
         } else if ('then' in value && typeof value.then === 'function') {
+          if (!seen.has(value)) promises.push(value);
           seen.add(value);
-          promises.push(value);
         } else lazy ??= describeLazy(value);
       } catch {
         // The value inherits from a proxy that refuses unknown properties.
@@ -75,6 +80,13 @@ function search(result: unknown, seen: Set<unknown>): { promises: unknown[]; laz
     }
   }
   return { promises, lazy };
+}
+
+// A short array without collections costs less to read again than to remember.
+function isRow(value: object): value is unknown[] {
+  return (
+    Array.isArray(value) && value.length <= MAX_ROW && !value.some((cell) => canInspect(cell) && isCollection(cell))
+  );
 }
 
 // A subclass of Set or Map, such as a cache, could not be copied.
@@ -88,19 +100,18 @@ function canInspect(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !types.isProxy(value);
 }
 
-// Gives the result new promises. It copies the collections, because the application may keep them, or have frozen them.
-function replace(value: unknown, settled: Map<unknown, Settled>, copies: Map<unknown, unknown>): unknown {
+// Gives the result real promises. It copies the collections, because the application may keep them, or have frozen them.
+function replace(value: unknown, awaited: Map<unknown, Promise<unknown>>, copies: Map<unknown, unknown>): unknown {
   if (copies.has(value)) return copies.get(value);
-  const inner = (element: unknown) => replace(element, settled, copies);
+  const inner = (element: unknown) => replace(element, awaited, copies);
   const remember = <C>(copy: C): C => {
     copies.set(value, copy);
     return copy;
   };
-  const end = settled.get(value);
-  if (end && 'error' in end) return remember(Promise.reject(end.error));
-  if (end) {
-    const isFine = types.isPromise(value) && !(canInspect(end.value) && isCollection(end.value));
-    return isFine ? value : remember(Promise.resolve(end.value).then(inner));
+  const promise = awaited.get(value)?.then(inner);
+  if (promise) {
+    promise.catch(() => {}); // it is among the failures
+    return remember(promise);
   }
   if (!(canInspect(value) && isCollection(value))) return value;
   if (Array.isArray(value)) {
@@ -122,11 +133,26 @@ function replace(value: unknown, settled: Map<unknown, Settled>, copies: Map<unk
 
 function describeLazy(value: object): string | undefined {
   if ('subscribe' in value && isColdObservable(value)) return 'an Observable';
-  if (!('next' in value) || 'pipe' in value) return undefined; // a stream can have next too
+  if ('pipe' in value) return pullsFromCode(value) ? 'a stream over an iterator or a read function' : undefined;
+  if (!('next' in value)) return hasOwnGenerator(value) ? 'a generator' : undefined;
   // The methods also tell a generator that a compiler has turned into a plain object.
   if ('throw' in value && 'return' in value) return 'a generator';
   if (Symbol.asyncIterator in value) return 'an async iterator';
   return Object(value)[Symbol.toStringTag] === 'Iterator Helper' ? 'a lazy iterator' : undefined;
+}
+
+function hasOwnGenerator(value: object): boolean {
+  if (!(Symbol.asyncIterator in value)) return false;
+  return types.isGeneratorFunction(Object.getOwnPropertyDescriptor(value, Symbol.asyncIterator)?.value);
+}
+
+// Files, sockets and responses have classes of their own. The other streams differ only in their read function.
+function pullsFromCode(value: object): boolean {
+  if (!(value instanceof Readable && Object.hasOwn(value, '_read') && value.readable)) return false;
+  const readsLike = (sample: Readable) => String(value._read) === String(sample._read);
+  if (Object.getPrototypeOf(value) !== Readable.prototype) return readsLike(Readable.from([])); // as from Duplex.from
+  const isFedByPush = /\{\s*\}$/.test(String(value._read));
+  return !(isFedByPush || readsLike(Readable.from('')) || readsLike(Readable.fromWeb(new ReadableStream())));
 }
 
 function isColdObservable(value: object): boolean {

@@ -96,10 +96,11 @@ export class Lock implements AsyncDisposable {
     session.warnings.ignored('unlock', rest);
     const span = this.#unlocked ? undefined : new Span('release', { lock: hold.name }, this.#trace);
     this.#unlocked = true;
+    hold.inBlock = false;
     if (this.valid()) {
       hold.unlockTrace = span?.context;
       session.release(hold, 'RELEASED', 'it was unlocked');
-    }
+    } else session.letGo(hold);
     if (hold.error && hold.error.reason !== 'RELEASED') {
       span?.end(() => ({ session: session.id, outcome: 'refused' }), hold.error);
       rethrow(hold.error);
@@ -111,8 +112,9 @@ export class Lock implements AsyncDisposable {
   }
 
   /** Is like unlock. It cannot tell whether the block has thrown, so its LOST assumes that the block ran to its end. */
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.unlock().catch((error) => rethrow(lostAfterWork(error)));
+  get [Symbol.asyncDispose](): () => Promise<void> {
+    this.#hold.inBlock = !this.#unlocked; // `await using` reads this property when its block begins
+    return () => this.unlock().catch((error) => rethrow(lostAfterWork(error)));
   }
 
   toString(): string {

@@ -8,14 +8,17 @@ export interface ClientOptions {
   socket?: string;
   /** How long locks outlive a process that is paused or cut off. Default: 10,000. */
   ttlMs?: number;
-  /** How long close() waits for work whose signal it has aborted. Work that takes longer keeps its lock. Default: 5,000. */
+  /** How long close() waits for work and for unlocks. The default is 5000. */
   graceMs?: number;
 }
 
 export interface WaitOptions {
   /** Ends the wait with the signal's reason. It has no effect once the lock is held. */
   signal?: AbortSignal | null;
-  /** Ends the wait with the reason TIMEOUT. Default: none for lock and withLock, else 5,000. */
+  /**
+   * Ends the wait with the reason TIMEOUT. Default: none for lock and withLock, else 5,000. A try with holdAtLeastMs
+   * waits no longer than that time, or 5,000 if that is more.
+   */
   timeoutMs?: number;
 }
 

@@ -19,6 +19,8 @@ export class Request {
   whyRevoked = '';
   /** The application has taken the lock's signal. */
   watched = false;
+  /** The block of an `await using` will unlock it. */
+  inBlock = false;
   unlockSent = false;
   unlockTrace?: TraceContext;
   /** What the unlock of a lost hold tells the agent. */

@@ -89,7 +89,7 @@ class TestAgent implements AsyncDisposable {
   /** Reconnects, and frees all locks, even those with a minimum time. Call it between tests. */
   reset = (): Promise<void> => this.#do({ do: 'reset' });
 
-  /** Closes the clients that client() has made, and stops the agent. It can be repeated. */
+  /** Closes the clients that client() has made, without waiting for their work, and stops the agent. It can be repeated. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -97,7 +97,7 @@ class TestAgent implements AsyncDisposable {
 
   async #close(): Promise<void> {
     await this.reconnect().catch(() => {}); // or each close would wait for the cluster
-    await Promise.all(this.#clients.map((client) => client.close()));
+    await Promise.all(this.#clients.map((client) => Client.closeNow(client)));
     this.#child.stdin.end();
     await keepAlive(this.#exited);
   }

@@ -10,10 +10,12 @@ type Kind =
   | 'overdue'
   | 'own hold'
   | 'pending'
+  | 'rejected'
   | 'release'
   | 'revoked'
   | 'short'
   | 'trace'
+  | 'unreleased'
   | 'waiting';
 
 /** A shorter minimum time was meant as seconds. */

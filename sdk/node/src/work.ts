@@ -1,5 +1,7 @@
 // Runs the application's work under a lock, as docs/work.md describes it.
+import { inspect } from 'node:util';
 import { callAs, callers, forgetCaller } from './callers.js';
+import type { Calls } from './calls.js';
 import { aboutToBeLost, lostAfterWork, rethrow } from './error.js';
 import { finish, type Outcome } from './lazy.js';
 import { Lock } from './lock.js';
@@ -41,20 +43,31 @@ export class Works {
   readonly #running = new Set<Run>();
   #closing = false;
 
-  constructor(private readonly session: Session) {}
+  constructor(
+    private readonly session: Session,
+    private readonly calls: Calls,
+  ) {}
 
   get isIdle(): boolean {
     return this.#running.size === 0;
   }
 
-  get isCaller(): boolean {
+  /** The locks of the work from which the current call comes. */
+  get callersLocks(): string[] {
     const ids = callers();
-    return [...this.#running].some((run) => ids.includes(run.id));
+    return [...this.#running].filter((run) => ids.includes(run.id)).map((run) => run.hold.name);
   }
 
   /** The holds whose work has not returned. */
   get holds(): Request[] {
     return [...this.#running].filter((run) => !run.returned).map((run) => run.hold);
+  }
+
+  /** Waits for what the work has returned, except for this client's calls that need the work's locks. */
+  finish<T>(lock: Lock, result: T): Promise<Outcome<T>> {
+    const awaitable = (promises: object[]) =>
+      promises.length > 0 ? this.calls.awaitable(promises, [lock.name, ...this.callersLocks]) : promises;
+    return finish(lock.name, result, awaitable, this.session.warnings);
   }
 
   /** Runs the work of withLock, and then unlocks. The work's own error wins over that of a loss. */
@@ -66,19 +79,22 @@ export class Works {
       if (!lock.valid()) throw hold.error; // other code may have run since the grant
       signal.throwIfAborted();
       try {
-        outcome = await finish(lock.name, await work(lock), this.session.warnings);
+        outcome = await this.finish(lock, await work(lock));
       } catch (error) {
         throw isAbort(error, lock.signal) ? signal.reason : error;
+      }
+      for (const failure of outcome.failures.filter((each) => !isAbort(each, signal))) {
+        const why = failure instanceof Error ? failure : inspect(failure);
+        this.session.warnings.emit('rejected', hold.describe(`the work has returned a rejected promise: ${why}`));
       }
       // Work that has used its signal may have stopped halfway.
       if (hold.watched && signal.reason?.reason === 'LOST') throw signal.reason;
       return outcome;
     };
     try {
-      return (await this.run(lock, [], call)).take();
+      return (await this.run(lock, [], call)).result;
     } catch (error) {
-      if (!outcome) throw error;
-      throwFailure(outcome.failures, signal);
+      if (!outcome || outcome.failures.some((failure) => isAbort(failure, signal))) throw error;
       rethrow(lostAfterWork(error as Error));
     }
   }
@@ -143,12 +159,6 @@ export class Works {
       for (const forget of listeners) forget();
     }
   }
-}
-
-/** Throws one of the failures, if there are any. One that only follows from the signal's abort comes last. */
-export function throwFailure(failures: unknown[], signal: AbortSignal): void {
-  for (const failure of failures) if (!isAbort(failure, signal)) throw failure;
-  if (failures.length > 0) throw signal.reason;
 }
 
 // fetch rejects with the signal's reason. Node.js's other functions wrap it in an AbortError.

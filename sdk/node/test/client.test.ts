@@ -7,10 +7,10 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { Client, type LockOptions } from 'raftlock';
-import { aborted, block, HOUR, PATIENT, raftlock, warningsOf } from './support.js';
+import { aborted, block, HASTY, HOUR, PATIENT, raftlock, warningsOf } from './support.js';
 
 test('options reach the agent', async () => {
-  await using client = new Client({ ttlMs: HOUR });
+  await using client = new Client(HASTY);
   await client.lock('shared', { shared: true });
   assert.ok(await client.tryLock('shared', { ...PATIENT, shared: true }));
   assert.equal(await client.tryLock('shared', PATIENT), null);
@@ -29,7 +29,7 @@ test('options reach the agent', async () => {
 });
 
 test('a handle that was unlocked never touches the next hold', async () => {
-  await using client = new Client({ ttlMs: HOUR });
+  await using client = new Client(HASTY);
   const old = await client.lock('twice');
   await Promise.all([old.unlock(), old.unlock()]);
   await using next = await client.lock('twice');
@@ -40,7 +40,7 @@ test('a handle that was unlocked never touches the next hold', async () => {
 });
 
 test('close ends holds, waits and later calls', async () => {
-  const client = new Client({ ttlMs: HOUR });
+  const client = new Client(HASTY);
   const lock = await client.lock('closed');
   const waiting = assert.rejects(client.lock('closed'), { reason: 'CLOSED' });
   const lost = aborted(lock.signal);
@@ -50,12 +50,12 @@ test('close ends holds, waits and later calls', async () => {
   await Promise.all([closing, client.close(), waiting]);
   await assert.rejects(lock.unlock(), { reason: 'LOST', message: /the client was closed/ });
   await assert.rejects(client.tryLock('closed'), { reason: 'CLOSED' });
-  await using next = new Client({ ttlMs: HOUR });
+  await using next = new Client(HASTY);
   await next.lock('closed', PATIENT);
 });
 
 test('a blocked event loop loses the hold, and the client goes on', async () => {
-  await using client = new Client({ ttlMs: 1000 });
+  await using client = new Client({ ttlMs: 1000, graceMs: 0 });
   const lock = await client.lock('blocked');
   const waiting = client.lock('blocked', PATIENT);
   block(1500);
@@ -67,7 +67,7 @@ test('a blocked event loop loses the hold, and the client goes on', async () => 
 });
 
 test('time in suspend counts', async (t) => {
-  await using client = new Client({ ttlMs: HOUR });
+  await using client = new Client(HASTY);
   const lock = await client.lock('suspend');
   const afterSuspend = `${Number.parseFloat(fs.readFileSync('/proc/uptime', 'latin1')) + 3601} 0`;
   const read = t.mock.method(fs, 'readSync', (_: number, buffer: Buffer) => buffer.write(afterSuspend));
@@ -77,7 +77,7 @@ test('time in suspend counts', async (t) => {
 });
 
 test('a wait that ends leaves nothing behind, not even a minimum time', async () => {
-  await using client = new Client({ ttlMs: HOUR });
+  await using client = new Client(HASTY);
   const holder = await client.lock('wait');
   const stop = new AbortController();
   const options = { signal: stop.signal, holdAtLeastMs: HOUR, metadata: { who: 'next' } };
@@ -94,7 +94,7 @@ test('a wait that ends leaves nothing behind, not even a minimum time', async ()
 });
 
 test('an abort after the grant leaves the lock held', async () => {
-  await using client = new Client({ ttlMs: HOUR });
+  await using client = new Client(HASTY);
   const stop = new AbortController();
   const lock = await client.lock('granted', { signal: stop.signal });
   stop.abort();
@@ -103,7 +103,7 @@ test('an abort after the grant leaves the lock held', async () => {
 });
 
 test('the holder hears when it is asked, and when the lock is revoked', async () => {
-  await using client = new Client({ ttlMs: HOUR });
+  await using client = new Client(HASTY);
   await using lock = await client.lock('asked');
   raftlock('ask', 'asked', '--why', 'a hotfix');
   assert.match(await aborted(lock.asked), /asks for it: a hotfix/);
@@ -130,7 +130,7 @@ test('wrong arguments change nothing', async () => {
   assert.throws(() => new Client({ socket: 7 } as object), /socket must be a path, got 7/);
   assert.throws(() => new Client({ socket: '/a'.repeat(60) }), /socket must be a path of 1 to 108 bytes/);
   assert.throws(() => new Client({ ttl: 10 } as object), /are socket, ttlMs and graceMs, got { ttl: 10 }/);
-  await using client = new Client({ ttlMs: HOUR });
+  await using client = new Client(HASTY);
   await using lock = await client.lock('kept');
   for (const name of ['', 'a\n', 'a'.repeat(513), '\ud800', 7, undefined]) {
     await assert.rejects(client.lock(name as string), /TypeError: the name of a lock must be a string of 1 to 512/);
@@ -161,7 +161,7 @@ test('wrong arguments change nothing', async () => {
 
 test('no argument is ignored in silence', async (t) => {
   const warnings = warningsOf(t);
-  await using client = new Client({ ttlMs: HOUR });
+  await using client = new Client(HASTY);
   const call = (object: object, method: string, ...args: unknown[]) => Reflect.get(object, method).apply(object, args);
   const work = () => assert.fail('the work ran');
   for (const method of ['lock', 'tryLock']) {
@@ -197,12 +197,12 @@ test('null means absent', async () => {
   await using client = new Client({ socket: null, ttlMs: null } as object);
   const keys = ['signal', 'timeoutMs', 'shared', 'permits', 'priority', 'holdAtLeastMs', 'holdAtMostMs', 'traceparent'];
   const options = { ...Object.fromEntries(keys.map((key) => [key, null])), metadata: { a: 'b', c: null } };
-  await client.lock('null', options as object);
+  await using _ = await client.lock('null', options as object);
   assert.deepEqual((await client.get('null', PATIENT))?.metadata, { a: 'b' });
 });
 
 test('the stack of an error has the call that gets it', async () => {
-  await using client = new Client({ ttlMs: HOUR });
+  await using client = new Client(HASTY);
   await using nobody = new Client({ socket: '/nonexistent' });
   const lock = await client.lock('stack');
   const lost = await client.lock('stack lost', { holdAtMostMs: 1 });
@@ -223,7 +223,7 @@ test('the stack of an error has the call that gets it', async () => {
 });
 
 test('a lock prints its name, token and state', async () => {
-  await using client = new Client({ ttlMs: HOUR });
+  await using client = new Client(HASTY);
   const lock = await client.lock('a "name"');
   const { token } = lock;
   assert.equal(inspect(lock), `Lock("a \\"name\\"", token ${token}, held)`);
@@ -234,7 +234,7 @@ test('a lock prints its name, token and state', async () => {
 
 test('holdAtMostMs ends a hold, but does not count the wait', async (t) => {
   const warnings = warningsOf(t);
-  await using client = new Client({ ttlMs: HOUR });
+  await using client = new Client(HASTY);
   const first = await client.lock('at most', { holdAtMostMs: 300 });
   const long = await client.lock('at most', { ...PATIENT, holdAtMostMs: 366 * 24 * HOUR });
   assert.match(await aborted(first.signal), /lost: it was held for the 300 ms of holdAtMostMs/);
@@ -243,7 +243,7 @@ test('holdAtMostMs ends a hold, but does not count the wait', async (t) => {
 });
 
 test('thousands of calls share one listener, and those over the limit are told', async () => {
-  await using client = new Client({ ttlMs: HOUR });
+  await using client = new Client(HASTY);
   const stop = new AbortController();
   const reasonOf = (i: number) => client.lock(`many/${i}`, { signal: stop.signal }).catch((error) => error.reason);
   const calls = Array.from({ length: 4096 }, (_, i) => reasonOf(i));
@@ -255,7 +255,7 @@ test('thousands of calls share one listener, and those over the limit are told',
 });
 
 test('get tells who holds a lock', async () => {
-  await using client = new Client({ ttlMs: HOUR });
+  await using client = new Client(HASTY);
   for (const name of ['get/../a b?c#%41ü', '..', 'acquire']) {
     assert.equal(await client.get(name, PATIENT), null);
     await using lock = await client.lock(name, { metadata: { job: 'nightly' } });

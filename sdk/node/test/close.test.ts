@@ -1,9 +1,9 @@
-// Work that outlasts the grace of close().
+// What close() waits for, and what outlasts its grace. tests/contract has the cases that all clients share.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
 import { Client, type Lock, type LockOptions } from 'raftlock';
-import { HOUR, PATIENT, raftlock, until, warningsOf } from './support.js';
+import { aborted, HOUR, PATIENT, raftlock, until, warningsOf } from './support.js';
 
 /** Begins work that ignores its signal, and returns at end(). */
 async function stubborn(client: Client, name: string, options: LockOptions = {}) {
@@ -56,6 +56,43 @@ test('the other locks are free when the work has lost its own', async (t) => {
     await until(() => !work.lock.valid());
     await client.close();
     await rival.withLock(outer.name, PATIENT, () => {});
+  }
+});
+
+test('close waits for each handle, and one that is unlocked is free at once', async (t) => {
+  const warnings = warningsOf(t);
+  const client = new Client({ ttlMs: HOUR, graceMs: HOUR });
+  await using rival = new Client({ ttlMs: HOUR });
+  const [first, second, lost] = [await client.lock('one'), await client.lock('two'), await client.lock('three')];
+  const closing = client.close();
+  assert.match(await aborted(first.signal), /the client was closed/);
+  await assert.rejects(first.unlock(), { reason: 'LOST' });
+  await rival.withLock('one', PATIENT, () => {});
+  assert.equal(await rival.tryLock('two', PATIENT), null);
+  await assert.rejects(second.unlock(), { reason: 'LOST' });
+  raftlock('admin', 'force-release', lost.name, '--yes', '--now');
+  await closing;
+  assert.doesNotMatch(`${warnings}`, /grace/);
+});
+
+test('a block keeps its lock past the grace, whether it ends before other work or after it', async (t) => {
+  warningsOf(t);
+  await using rival = new Client({ ttlMs: HOUR });
+  for (const last of ['block', 'work']) {
+    const client = new Client({ ttlMs: HOUR, graceMs: 0 });
+    const work = await stubborn(client, 'beside');
+    const block = new AsyncDisposableStack();
+    block.use(await client.lock('block'));
+    await client.lock('bare');
+    await client.close();
+    const ends = [work.end, () => assert.rejects(block.disposeAsync(), { reason: 'LOST' })];
+    if (last === 'work') ends.reverse();
+    for (const end of ends) {
+      assert.equal(await rival.tryLock('block', PATIENT), null);
+      await end();
+      if (end === work.end) await rival.withLock('bare', PATIENT, () => {});
+    }
+    for (const name of ['block', 'beside']) await rival.withLock(name, PATIENT, () => {});
   }
 });
 

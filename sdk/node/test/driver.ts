@@ -30,7 +30,7 @@ async function run([command, name = '', ...numbers]: string[]): Promise<string> 
   const [first, second] = numbers.map(Number);
   switch (command) {
     case 'open':
-      client = new Client({ socket: name, ttlMs: first });
+      client = new Client({ socket: name, ttlMs: first, graceMs: 0 });
       await client.connect(600_000);
       return 'ok';
     case 'knows':

@@ -1,7 +1,9 @@
 // Work that returns before it has run.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { Readable } from 'node:stream';
+import { createReadStream } from 'node:fs';
+import { Socket } from 'node:net';
+import { Duplex, PassThrough, Readable } from 'node:stream';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, type Lock } from 'raftlock';
@@ -26,12 +28,19 @@ async function* asyncNumbers() {
 test('a result that has yet to run is refused, and its lock released', async () => {
   await using client = new Client();
   const [generator, asyncGenerator] = [numbers(), asyncNumbers()];
+  const stream = 'a stream over an iterator or a read function';
   const refused: [string, unknown][] = [
     ['a generator', generator],
     ['a generator', asyncGenerator],
     ['a generator', { next: untouched, throw: untouched, return: untouched }],
     ['an async iterator', { next: untouched, [Symbol.asyncIterator]: untouched }],
     ['a lazy iterator', { next: untouched, [Symbol.toStringTag]: 'Iterator Helper' }],
+    ['a generator', { [Symbol.asyncIterator]: asyncNumbers }],
+    [stream, Readable.from(generator)],
+    [stream, [Readable.from(asyncGenerator, { objectMode: false })]],
+    [stream, Duplex.from(asyncNumbers())],
+    [stream, new PassThrough().map(untouched)],
+    [stream, new Readable({ read: untouched })],
     ['an Observable', observable],
     ['an Observable', { ...subject, source: subject, operator: untouched }],
     ['an Observable', [1, [observable]]],
@@ -61,7 +70,8 @@ test('lead ends with an Observable, also with one that a polyfill has marked', a
   await assert.rejects(client.lead('lazy', work), /has returned an Observable/);
 });
 
-test('the lock is kept until all promises in an array have settled', async () => {
+test('the lock is kept until all promises in an array have settled', async (t) => {
+  warningsOf(t);
   await using client = new Client();
   const later = (lock: Lock) => sleep(20).then(() => lock.valid());
   let given: unknown;
@@ -76,7 +86,8 @@ test('the lock is kept until all promises in an array have settled', async () =>
   ]);
 });
 
-test('promises are also awaited in a Set, in a Map, and in what a promise resolves to', async () => {
+test('promises are also awaited in a Set, in a Map, and in what a promise resolves to', async (t) => {
+  warningsOf(t);
   await using client = new Client();
   const shapes = [
     (promise: Promise<unknown>) => new Set([promise]),
@@ -110,7 +121,7 @@ test('a query builder in an array runs once, under the lock', async () => {
 });
 
 test('a rejection in an array is not hidden', async (t) => {
-  warningsOf(t);
+  const warnings = warningsOf(t);
   await using client = new Client();
   await assert.rejects(
     client.lead('rejects', () => [Promise.reject(declined)]),
@@ -120,16 +131,62 @@ test('a rejection in an array is not hidden', async (t) => {
     sleep(HOUR, 0, { signal: lock.signal }),
     aborted(lock.signal).then(() => assert.fail(declined)),
   ];
-  await assert.rejects(client.withLock('rejects', { holdAtMostMs: 500 }, loses), isDeclined);
+  await assert.rejects(client.withLock('rejects', { holdAtMostMs: 500 }, loses), { reason: 'LOST' });
+  assert.match(`${warnings}`, /the work has returned a rejected promise: Error: card declined/);
   await assert.rejects(
     client.withLock('rejects', () => [Promise.reject(declined), observable]),
     { cause: declined },
   );
+});
 
-  const program = `new (require('raftlock').Client)().withLock('rejects', () => [Promise.reject(new Error('ignored'))])`;
-  const { status, stderr } = spawnSync(process.execPath, ['-e', program], { encoding: 'utf8', timeout: 60_000 });
-  assert.equal(status, 1);
-  assert.match(stderr, /^Error: ignored/m);
+test('a rejection that the application has handled does not end the process', () => {
+  const program = `const failed = Promise.reject(new Error('handled'));
+    failed.catch(() => {});
+    const cache = new Map([['old', failed]]), client = new (require('raftlock').Client)();
+    client.withLock('rejects', () => cache.set('new', 1)).then((result) => console.log(result === cache));
+    client.withLock('rejects', () => [failed, { then: (_, reject) => reject(new Error('query')) }]);`;
+  const { status, stdout, stderr } = spawnSync(process.execPath, ['-e', program], {
+    encoding: 'utf8',
+    timeout: 60_000,
+  });
+  assert.deepEqual([status, stdout], [0, 'true\n'], stderr);
+  assert.match(stderr, /lock "rejects" with token \d+: the work has returned a rejected promise: Error: handled/);
+});
+
+test('work can return a cache of the calls that wait for its lock', { timeout: 60_000 }, async () => {
+  await using client = new Client();
+  type Work = () => Promise<unknown>;
+  const loads: ((key: string, work: Work) => Promise<unknown>)[] = [
+    (_, work) => client.withLock('cache', work),
+    (_, work) => client.withLock('cache', { permits: 2 }, work),
+    (_, work) => client.withLock('cache', work).catch(untouched).finally(Date.now),
+    (key, work) => client.withLock(`cache/${key}`, work),
+    (key, work) => client.tryWithLock(`cache/${key}`, PATIENT, work),
+    (key, work) => client.withLock('cache', () => client.withLock(`cache/${key}`, work)),
+  ];
+  for (const load of loads) {
+    const cache = new Map<string, unknown>();
+    const work = () => sleep(5).then(() => cache.set('loaded', true));
+    const calls = ['tea', 'coffee', 'milk'].map((key) => cache.set(key, load(key, work)).get(key));
+    for (const result of await Promise.all(calls)) assert.equal(result, cache);
+  }
+  const [next] = await client.withLock('cache', () => [client.lock('cache')] as const);
+  await (await next).unlock();
+});
+
+test('calls for other locks are awaited, and so is what follows a call that has ended', async () => {
+  await using client = new Client();
+  const earlier = client.withLock('outer', () => {});
+  await earlier;
+  const shapes = [
+    (step: () => unknown) => client.withLock('inner', step),
+    (step: () => unknown) => client.withLock('inner', () => {}).then(step),
+    (step: () => unknown) => earlier.then(step),
+  ];
+  for (const shape of shapes) {
+    const [wasHeld] = await client.withLock('outer', (lock) => [shape(() => sleep(20).then(() => lock.valid()))]);
+    assert.equal(await wasHeld, true);
+  }
 });
 
 test('a long wait for promises gets a warning', () => {
@@ -151,7 +208,13 @@ test('other results pass in silence, and none of their code runs', async (t) => 
   circle.push(circle);
   const arrays = [[], [1], circle, new Array(2 ** 32 - 1), [strict(trap)]];
   const hot = [store, subject, { ...observable, source: subject }];
-  const streams = [Readable.from([1]), Object.assign(Readable.from([1]), { next: trap })];
+  const body = () => new Response('text').body as ReadableStream;
+  const ours = [createReadStream(process.execPath), new Socket(), Object.assign(new PassThrough(), { next: trap })];
+  t.after(() => ours.map((stream) => stream.destroy()));
+  const read = Readable.from(numbers());
+  await read.toArray();
+  const fed = new Readable({ read() {} });
+  const streams = [...ours, body(), Readable.fromWeb(body()), Readable.from(Buffer.from('text')), fed, read];
   const others = [strict(trap), Object.create(strict(untouched)), getters, Object.create(null), new Map().keys()];
   for (const result of [undefined, null, 1, 'text', ...arrays, ...hot, ...streams, ...others]) {
     assert.ok((await client.withLock('eager', () => result)) === result);

@@ -65,8 +65,8 @@ const ways: Record<string, (name: string) => Promise<unknown>> = {
   elect: async (name) => void client.lead(name, { signal }, async () => {}), // a rejection ends the process
   async closed(name) {
     const own = new Client(settings);
-    const lock = await own.lock(name, patient).finally(() => own.close());
-    assert(!lock.valid());
+    const lock = await own.lock(name, patient).catch((error) => own.close().then(() => Promise.reject(error)));
+    await Promise.all([own.close(), assert.rejects(lock.unlock(), { reason: 'LOST' })]);
   },
   read: async (name) => assert.equal(await client.get(name), null),
   withLock: (name) => client.withLock(name, patient, (lock) => sleep(1, undefined, { signal: lock.signal })),

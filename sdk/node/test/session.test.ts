@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Client } from 'raftlock';
-import { aborted, block, HOUR, PATIENT, raftlock, until, warningsOf } from './support.js';
+import { aborted, block, HASTY, HOUR, PATIENT, raftlock, until, warningsOf } from './support.js';
 
 function socketsOf(t: TestContext): () => net.Socket[] {
   const { mock } = t.mock.method(net, 'connect');
@@ -16,7 +16,7 @@ function socketsOf(t: TestContext): () => net.Socket[] {
 for (const connection of ['open', 'broken']) {
   test(`close leaves no minimum time for a grant that was on its way: the connection is ${connection}`, async (t) => {
     const sockets = socketsOf(t);
-    const [client, name] = [new Client({ ttlMs: HOUR }), `on its way ${connection}`];
+    const [client, name] = [new Client(HASTY), `on its way ${connection}`];
     await client.lock(`used ${connection}`, { holdAtLeastMs: HOUR });
     const call = assert.rejects(client.tryLock(name, { holdAtLeastMs: HOUR, metadata: { a: 'granted' } }), {
       reason: 'CLOSED',
@@ -26,14 +26,14 @@ for (const connection of ['open', 'broken']) {
     while (!raftlock('ls', '--json').includes(name)) assert.ok(Date.now() < end, 'the lock was not granted');
     if (connection === 'broken') sockets()[0]?.destroy();
     await Promise.all([client.close(), call]);
-    await using other = new Client({ ttlMs: HOUR });
+    await using other = new Client(HASTY);
     await other.lock(name, PATIENT);
     await until(async () => (await other.get(`used ${connection}`, PATIENT))?.keptMs);
   });
 }
 
 test('it pings between chunks of work that no timer separates, and does not spin for that', async (t) => {
-  await using client = new Client({ ttlMs: 9000 });
+  await using client = new Client({ ttlMs: 9000, graceMs: 0 });
   await client.lock('chunks');
   const { mock } = t.mock.method(net.Socket.prototype, 'write');
   block(1000);
@@ -49,7 +49,7 @@ test('it pings between chunks of work that no timer separates, and does not spin
 
 test('idle clients let go, and connect again when they are used', async (t) => {
   const sockets = socketsOf(t);
-  await using busy = new Client({ ttlMs: HOUR });
+  await using busy = new Client(HASTY);
   const lock = await busy.lock('busy');
   const clients = Array.from({ length: 30 }, () => new Client({ ttlMs: HOUR }));
   for (const client of clients) {
@@ -75,6 +75,7 @@ test('a wait for an own hold warns once, and tasks that take turns do not', asyn
   const { token } = own; // the handle is kept until here, because a dropped one gets a warning too
   done = true;
   await Promise.all([...tasks, second.close(), ...waits]);
+  await own.unlock();
   await client.close();
   assert.equal(warnings.length, 1);
   assert.match(
@@ -86,7 +87,7 @@ test('a wait for an own hold warns once, and tasks that take turns do not', asyn
 test('a loss is told when it happens, with one warning for many', async (t) => {
   const warnings = warningsOf(t);
   const sockets = socketsOf(t);
-  await using client = new Client({ ttlMs: 3000 });
+  await using client = new Client({ ttlMs: 3000, graceMs: 0 });
   const locks = await Promise.all(Array.from({ length: 20 }, (_, i) => client.lock(`cut off/${i}`)));
   const [socket] = sockets();
   t.mock.method(net, 'connect', () => new net.Socket().connect('/nonexistent'));
@@ -124,7 +125,7 @@ test('the revocation of a grant that came too late does not reach the next grant
   );
   t.after(() => agent.close());
   agent.listen(socket);
-  await using client = new Client({ socket, ttlMs: HOUR });
+  await using client = new Client({ socket, ...HASTY });
   const lock = await client.lock('late');
   assert.deepEqual([lock.token, lock.revoked.aborted, lock.asked.aborted], [8, false, false]);
 });

@@ -7,6 +7,8 @@ import { setTimeout as poll } from 'node:timers/promises';
 export const raftlock = (...args: string[]) => execFileSync('raftlock', args, { encoding: 'utf8' });
 export const PATIENT = { timeoutMs: 60_000 };
 export const HOUR = 3_600_000;
+/** The options of a client whose test leaves locks to close(). */
+export const HASTY = { ttlMs: HOUR, graceMs: 0 };
 
 /** Blocks the event loop, as a computation does. */
 export const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);

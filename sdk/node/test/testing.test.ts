@@ -85,3 +85,19 @@ test('a program that does not start is explained', async (t) => {
   process.env.RAFTLOCK_SIDECAR = 'false';
   await assert.rejects(startAgent(), /false --test has exited \(1\)/);
 });
+
+test('close waits neither for handles nor for work', { timeout: 60_000 }, async () => {
+  const own = await startAgent();
+  const client = own.client({ graceMs: 3_600_000 });
+  const lock = await client.lock('bare');
+  const [began, mayReturn] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const call = client.withLock('work', () => {
+    began.resolve();
+    return mayReturn.promise;
+  });
+  await began.promise;
+  await own.close();
+  assert.equal(lock.valid(), false);
+  mayReturn.resolve();
+  await assert.rejects(call, { reason: 'LOST' });
+});

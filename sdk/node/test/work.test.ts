@@ -183,7 +183,7 @@ test('after a revocation or close, withLock rejects with LOST only if the work h
       return lock.valid();
     }),
   ]);
-  await client.lock('after both');
+  await client.withLock('after both', () => {});
   await client.close();
   const [heeds, finishes] = await both;
   assert.equal(heeds.status === 'rejected' && heeds.reason.reason, 'LOST');
