@@ -1,6 +1,12 @@
 // Tries the recipes of docs/reactive.md. Both get the same trials: Reactor's is called through a coroutine.
 import com.github.raftlock.*
 import com.github.raftlock.spring.RaftLockRegistry
+import com.google.common.collect.ContiguousSet
+import com.google.common.collect.ImmutableList
+import com.google.common.collect.ImmutableMap
+import com.google.common.collect.ImmutableSet
+import com.google.common.collect.Lists
+import com.google.common.util.concurrent.MoreExecutors
 import io.reactivex.rxjava3.core.Completable
 import io.reactivex.rxjava3.core.Maybe
 import io.reactivex.rxjava3.core.Observable
@@ -189,6 +195,24 @@ suspend fun executeLockedAwaitsOrRefusesLateWork() = coroutineScope {
   expect("the lock was free under the job", job.await(), false)
 }
 
+fun executeLockedReadsOnlyCollectionsThatHoldTheirElements() {
+  val groups = listOf<(Any) -> Any>(
+    { buildList { add(it) } }, { buildSet { add(it) } }, { buildMap { put(1, it) } }, { ArrayDeque(listOf(it)) },
+    { ImmutableList.of(it) }, { ImmutableSet.of(it, 1) }, { ImmutableMap.of(1, it) },
+  )
+  for (group in groups) {
+    val write = CompletableFuture<Unit>()
+    val result = executeLocked { group(write.completeOnTimeout(Unit, 50, TimeUnit.MILLISECONDS)) }
+    expect("the future in a ${result.javaClass} has ended", write.isDone, true)
+  }
+  val starts = AtomicInteger()
+  val _ = executeLocked { listOf(Lists.transform(listOf(1)) { starts.incrementAndGet() }, ContiguousSet.closed(0L, 1L shl 40)) }
+  expect("reads of a view", starts.get(), 0)
+  MoreExecutors.listeningDecorator(Executors.newScheduledThreadPool(1)).use { timer ->
+    expect("a delayed task is refused", isRefused { executeLocked { timer.schedule(Runnable {}, 1, TimeUnit.HOURS) } }, true)
+  }
+}
+
 suspend fun mutexRefusesOtherCoroutines() {
   val mutex = client.mutex("mutex")
   suspend fun hold() { mutex.lock(); try { delay(20) } finally { mutex.unlock() } }
@@ -241,6 +265,7 @@ fun main() {
       reactorTimeoutLeavesTheWorkAlone()
       reactorPassesItsContextAndLocksForEachSubscriber()
       executeLockedAwaitsOrRefusesLateWork()
+      executeLockedReadsOnlyCollectionsThatHoldTheirElements()
       mutexRefusesOtherCoroutines()
     }
   }

@@ -36,5 +36,10 @@
       <artifactId>mutiny</artifactId>
       <version>3.3.2</version>
     </dependency>
+    <dependency>
+      <groupId>com.google.guava</groupId>
+      <artifactId>guava</artifactId>
+      <version>33.8.0-jre</version>
+    </dependency>
   </dependencies>
 </project>

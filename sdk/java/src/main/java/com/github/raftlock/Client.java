@@ -38,7 +38,7 @@ public final class Client implements AutoCloseable {
   final Session session;
   private final Duration grace;
   private final Map<Thread, Map<String, Mutex.Hold>> reentrantHolds = new ConcurrentHashMap<>();
-  private Thread closer; // waits for managed work, and then closes the session
+  private volatile Thread closer; // waits for work and handles, and then closes the session
 
   /** Creates a client for the default socket, with a TTL of 10 s. */
   public Client() {
@@ -59,7 +59,7 @@ public final class Client implements AutoCloseable {
   /**
    * Is like {@link #Client(String, Duration)}.
    *
-   * @param grace how long {@link #close} waits for work that it has interrupted
+   * @param grace how long {@link #close} waits for work, and for other threads' locks
    */
   public Client(String socket, Duration ttl, Duration grace) {
     this(socket, ttl, grace, Clock.HOST);
@@ -143,9 +143,10 @@ public final class Client implements AutoCloseable {
   }
 
   /**
-   * Ends all waits, interrupts the work of {@link #lead}, and waits for it until the grace ends.
-   * Then all handles are invalid, and it releases all locks. If the work itself calls it, or after
-   * an interrupt, all this continues in the background.
+   * Ends all waits, interrupts the work of {@link #lead}, and waits for it. Then all handles are
+   * invalid. It releases the locks that this thread has taken, and waits until the others are
+   * closed. One grace limits both waits, and then it releases all locks. If the work itself calls
+   * it, or after an interrupt, all this continues in the background.
    *
    * <p>If work still runs after the grace, all locks stay taken until it returns, its maximum time
    * ends, its lock is lost, or the process exits. A revoked lock is lost at its deadline.
@@ -155,12 +156,13 @@ public final class Client implements AutoCloseable {
    */
   @Override
   public void close() {
-    List<ManagedWork> works = Monitor.call(session, this::beginClose);
-    if (works.stream().anyMatch(work -> work.thread == Thread.currentThread())) {
+    Thread caller = Thread.currentThread();
+    List<ManagedWork> works = Monitor.call(session, () -> beginClose(caller));
+    if (works.stream().anyMatch(work -> work.thread == caller)) {
       return;
     }
     try {
-      if (!works.isEmpty()) {
+      if (closer != null) {
         closer.join();
       }
       session.closeAndWait();
@@ -170,12 +172,14 @@ public final class Client implements AutoCloseable {
     }
   }
 
-  private List<ManagedWork> beginClose() {
+  private List<ManagedWork> beginClose(Thread caller) {
     List<ManagedWork> works = session.beginClose();
-    if (closer == null && !works.isEmpty()) {
+    session.disown(caller);
+    if (closer == null && !(works.isEmpty() && session.holdsOfOthers().isEmpty())) {
       works.forEach(ManagedWork::tell);
-      closer = Session.daemon("close", () -> closeAfter(works));
-      closer.start();
+      Thread thread = Session.daemon("close", () -> closeAfter(works));
+      thread.start();
+      closer = thread;
     }
     return works;
   }
@@ -186,6 +190,10 @@ public final class Client implements AutoCloseable {
     try {
       for (ManagedWork work : works) {
         work.awaitWithin(grace, began).ifPresent(warnings::add);
+      }
+      String late = "%s: it was not released within the grace of %d ms after close(), and is freed";
+      for (Request hold : session.awaitReleases(began + grace.toNanos())) {
+        warnings.add(late.formatted(hold, grace.toMillis()));
       }
     } catch (InterruptedException e) {
       // Only a container that stops all threads does this.
@@ -205,7 +213,7 @@ public final class Client implements AutoCloseable {
       throws InterruptedException {
     LockOptions.require(given != null, "the options must be a LockOptions", null);
     LockOptions options = given.copy();
-    options.timeoutMs = once && options.timeoutMs == 0 ? Session.PATIENCE_MS : options.timeoutMs;
+    options.timeoutMs = once ? limitOfTry(options) : options.timeoutMs;
     if (Thread.interrupted()) {
       throw new InterruptedException();
     }
@@ -242,6 +250,13 @@ public final class Client implements AutoCloseable {
       }
       throw e;
     }
+  }
+
+  // A try that outwaits another host's minimum time would run the same job again.
+  private static long limitOfTry(LockOptions options) {
+    long wanted = options.timeoutMs == 0 ? Session.PATIENCE_MS : options.timeoutMs;
+    long most = Math.max(options.holdAtLeastMs, Session.PATIENCE_MS);
+    return options.holdAtLeastMs == 0 ? wanted : Math.min(wanted, most);
   }
 
   private static boolean hasTimedOut(long began, long timeoutMs) {

@@ -1,6 +1,7 @@
 package com.github.raftlock;
 
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
 import java.util.Arrays;
 import java.util.Collection;
@@ -10,6 +11,7 @@ import java.util.Set;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Delayed;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.RunnableScheduledFuture;
@@ -152,8 +154,9 @@ final class LateWork {
   }
 
   private Object awaitFuture(Future<?> future) throws ReflectiveOperationException {
-    if (future instanceof RunnableScheduledFuture<?> task && task.isPeriodic() && !task.isDone()) {
-      refused = future; // it never ends
+    if (!future.isDone() && isForLater(future)) {
+      future.cancel(false); // or it would run without the lock, and the caller could not stop it
+      refused = future;
       return null;
     }
     AtomicReference<Object> value = new AtomicReference<>();
@@ -170,6 +173,11 @@ final class LateWork {
           return true;
         });
     return value.get();
+  }
+
+  private static boolean isForLater(Future<?> future) {
+    return future instanceof Delayed delayed && delayed.getDelay(NANOSECONDS) > 0
+        || future instanceof RunnableScheduledFuture<?> task && task.isPeriodic();
   }
 
   private void awaitJob(Object job) throws ReflectiveOperationException {

@@ -28,7 +28,10 @@ public final class LockOptions {
   /** Creates options for an exclusive lock without time limits. */
   public LockOptions() {}
 
-  /** Ends the wait with the reason TIMEOUT. Default: none for lock, 5 s for tryLock. */
+  /**
+   * Ends the wait with the reason TIMEOUT. Default: none for lock, 5 s for tryLock. A try with
+   * holdAtLeast waits no longer than that time, or 5 s if that is more.
+   */
   public LockOptions timeout(Duration timeout) {
     timeoutMs = millis("timeout", timeout, 1, LONGEST);
     return this;

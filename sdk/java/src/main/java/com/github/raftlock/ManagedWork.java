@@ -96,7 +96,7 @@ final class ManagedWork {
 
   /** Reports whether a close must leave the locks taken. The caller has the session's monitor. */
   boolean needsLocks() {
-    return !returned && !hold.unlocked && (hold.endReason == null || hold.kept);
+    return !returned && hold.isTaken();
   }
 
   /** Reports whether the thread was interrupted from here, and takes that interrupt back. */

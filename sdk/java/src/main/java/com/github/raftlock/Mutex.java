@@ -163,10 +163,11 @@ public final class Mutex implements java.util.concurrent.locks.Lock {
    * unless it only reports that interrupt.
    *
    * <p>If this unlock is the last, the result cannot run after it. A future is awaited, also in an
-   * array, list, set or map. A stream is read to its end, and replaced by one with the same
+   * array, collection or map. A stream is read to its end, and replaced by one with the same
    * elements.
    *
-   * @throws IllegalStateException for a result that only its consumer would start, such as a Mono
+   * @throws IllegalStateException for a result that only its consumer would start, such as a Mono,
+   *     and for a delayed or periodic task, which is cancelled
    */
   public <T> T runAndUnlock(Callable<T> work) throws Exception {
     Hold own = hold();

@@ -26,7 +26,7 @@ final class Request {
   final Event lost = new Event();
   final Event revoked = new Event();
   final Event asked = new Event();
-  private final Thread taker = Thread.currentThread();
+  final Thread taker = Thread.currentThread();
   private final List<Object> taking; // its key in HOLDS
 
   // The session's monitor guards these.
@@ -38,6 +38,7 @@ final class Request {
   volatile long frozen = Long.MAX_VALUE; // no renewal counts beyond this time (duty 5)
   long minimumEnd; // 0 without a minimum time
   boolean unlocked;
+  boolean ofCloser; // the thread that took it has closed the client
   long awaitReleaseUntil; // 0 until the application has released it
   boolean reachedLimit; // it was lost because holdAtMost had passed
   Map<String, String> releaseTrace = Map.of();
@@ -147,6 +148,11 @@ final class Request {
       work.tell();
     }
     revoked.settle(future -> future.complete(Session.REVOKED));
+  }
+
+  /** Reports whether the application has got this lock, and the client still renews it. */
+  boolean isTaken() {
+    return token != 0 && !unlocked && (endReason == null || kept);
   }
 
   /** Ends the handle of a hold, whose lock stays taken until the next call of {@link #end}. */

@@ -1,6 +1,6 @@
 package com.github.raftlock;
 
-import java.util.List;
+import java.util.Collection;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletionStage;
@@ -21,7 +21,7 @@ enum ResultKind {
   JOB,
   /** It runs when somebody consumes it. */
   LAZY,
-  /** An array, or a list, set or map of the JDK. Reading another collection could load it. */
+  /** An array, or a collection or map that is known to hold its elements. */
   GROUP;
 
   private static final Set<String> LAZY_TYPES =
@@ -37,10 +37,20 @@ enum ResultKind {
           "kotlin.sequences.SequenceScope",
           "kotlinx.coroutines.flow.Flow");
 
-  /** Publishers that only have values, or that others feed whether or not anybody subscribes. */
+  /** Besides the JDK's and Kotlin's own. To read another collection could load or compute it. */
+  private static final Set<String> FILLED_TYPES =
+      Set.of(
+          "java.util.ArrayList",
+          "java.util.HashMap",
+          "java.util.HashSet",
+          "com.google.common.collect.ImmutableCollection",
+          "com.google.common.collect.ImmutableMap");
+
+  /** These only have values, or others feed them whether or not anybody subscribes. */
   private static final Set<String> HARMLESS_TYPES =
       Set.of(
           "java.util.concurrent.SubmissionPublisher",
+          "com.google.common.collect.ContiguousSet",
           "reactor.core.Fuseable$ScalarCallable",
           "reactor.core.publisher.FluxArray",
           "reactor.core.publisher.Sinks$Empty",
@@ -71,19 +81,23 @@ enum ResultKind {
   private static ResultKind classify(Class<?> type) {
     Set<String> names = ancestry(type).map(Class::getName).collect(Collectors.toSet());
     boolean collection =
-        Stream.of(List.class, Set.class, Map.class).anyMatch(each -> each.isAssignableFrom(type));
+        Collection.class.isAssignableFrom(type) || Map.class.isAssignableFrom(type);
+    boolean filled =
+        type.getClassLoader() == null
+            || type.getName().startsWith("kotlin.collections.")
+            || names.stream().anyMatch(FILLED_TYPES::contains);
     if (CompletionStage.class.isAssignableFrom(type)) {
       return STAGE;
     } else if (Future.class.isAssignableFrom(type)) {
       return FUTURE;
     } else if (names.contains(KotlinJob.TYPE)) {
       return JOB;
-    } else if (Object[].class.isAssignableFrom(type)
-        || collection && type.getClassLoader() == null) {
+    } else if (names.stream().anyMatch(HARMLESS_TYPES::contains)) {
+      return VALUE;
+    } else if (Object[].class.isAssignableFrom(type) || collection && filled) {
       return GROUP;
     }
-    boolean lazy = names.stream().anyMatch(LAZY_TYPES::contains);
-    return lazy && names.stream().noneMatch(HARMLESS_TYPES::contains) ? LAZY : VALUE;
+    return names.stream().anyMatch(LAZY_TYPES::contains) ? LAZY : VALUE;
   }
 
   private static Stream<Class<?>> ancestry(Class<?> type) {

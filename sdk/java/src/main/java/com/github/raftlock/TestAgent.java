@@ -110,7 +110,7 @@ public final class TestAgent implements AutoCloseable {
     command(Map.of("do", "reset"));
   }
 
-  /** Stops the agent, and closes its clients. It can be repeated. */
+  /** Stops the agent, and closes its clients without waiting for their work. It can be repeated. */
   @Override
   public void close() {
     clients.forEach(client -> client.session.close());

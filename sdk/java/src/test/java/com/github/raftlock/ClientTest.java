@@ -44,7 +44,7 @@ import org.junit.jupiter.api.io.TempDir;
 class ClientTest {
   private static final Duration HOUR = Duration.ofHours(1);
 
-  private final Client client = new Client(null, Duration.ofHours(24));
+  private final Client client = new Client(null, Duration.ofHours(24), Duration.ZERO);
   private final ExecutorService threads = Executors.newCachedThreadPool();
 
   @AfterEach
@@ -301,7 +301,7 @@ class ClientTest {
   void closeKeepsNoLockThatNobodyGot() throws Exception {
     for (int i = 0; i < 40; i++) {
       String name = "closing " + i;
-      Client closing = new Client();
+      Client closing = new Client(null, HOUR, Duration.ZERO);
       closing.connect(HOUR);
       Future<?> call = threads.submit(() -> closing.tryLock(name, options().holdAtLeast(HOUR)));
       LockSupport.parkNanos(i * 100_000L);

@@ -10,6 +10,7 @@ import java.time.Duration;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executors;
 import java.util.concurrent.FutureTask;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.AutoClose;
@@ -17,7 +18,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.springframework.context.support.GenericApplicationContext;
 
-/** Closes a client whose work outlives the grace. */
+/** What close waits for, and what outlives its grace. tests/contract has the shared cases. */
 @Timeout(120)
 class CloseTest {
   private static final Duration HOUR = Duration.ofHours(1);
@@ -95,6 +96,62 @@ class CloseTest {
     awaitFree();
     String said = assertThrows(ExecutionException.class, call::get).getCause().getMessage();
     assertTrue(said.endsWith("The work ran to its end, so its writes may have been committed."));
+  }
+
+  private static <T> FutureTask<T> inThread(Callable<T> work) {
+    FutureTask<T> task = new FutureTask<>(work);
+    Thread.startVirtualThread(task);
+    return task;
+  }
+
+  @Test
+  void closeWaitsForOtherThreadsAndFreesItsOwnLocksAtOnce() throws Exception {
+    Client patient = new Client(agent.socket(), HOUR, HOUR);
+    Lock first = patient.lock("first");
+    Mutex second = patient.mutex("second");
+    second.lock();
+    patient.lock("third");
+    final FutureTask<Lock> closing =
+        inThread(
+            () -> {
+              Lock own = patient.lock("own");
+              patient.close();
+              return own;
+            });
+    assertTrue(first.lost().join().endsWith(Session.CLOSED));
+    rival.lock("own");
+    assertTrue(rival.tryLock("first").isEmpty());
+    assertEquals("LOST", assertThrows(RaftLockException.class, first::close).reason());
+    rival.lock("first");
+    assertTrue(rival.tryLock("second").isEmpty());
+    assertThrows(RaftLockException.class, second::unlock);
+    assertFalse(closing.isDone());
+    agent.lose("third");
+    assertFalse(closing.get().isValid());
+  }
+
+  @Test
+  void secondCloseDoesNotWaitForItsOwnThread() throws Exception {
+    Client patient = new Client(agent.socket(), HOUR, HOUR);
+    Lock lock = patient.lock("x");
+    FutureTask<?> first = inThread(Executors.callable(patient::close));
+    lock.lost().join();
+    patient.close();
+    first.get();
+    rival.lock("x");
+  }
+
+  @Test
+  void interruptedCloseGoesOnWaitingInTheBackground() throws Exception {
+    Client patient = new Client(agent.socket(), HOUR, HOUR);
+    final Lock lock = inThread(() -> patient.lock("x")).get();
+    Thread.currentThread().interrupt();
+    patient.close();
+    assertTrue(Thread.interrupted());
+    lock.lost().join();
+    assertTrue(rival.tryLock("x").isEmpty());
+    assertThrows(RaftLockException.class, lock::close);
+    rival.lock("x");
   }
 
   @Test

@@ -12,6 +12,8 @@ import com.github.raftlock.spring.RaftLockRegistry;
 import java.io.IOException;
 import java.lang.reflect.Proxy;
 import java.time.Duration;
+import java.util.ArrayDeque;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
@@ -20,6 +22,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Flow;
+import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.Semaphore;
@@ -39,7 +42,7 @@ import reactor.core.publisher.Flux;
 import reactor.core.publisher.Mono;
 import reactor.core.publisher.Sinks;
 
-// tests/clients has the results of Kotlin, RxJava and Mutiny.
+// tests/clients has the results of Kotlin, Guava, RxJava and Mutiny.
 @Timeout(120)
 class LateWorkTest {
   @AutoClose private final TestAgent agent = new TestAgent();
@@ -105,6 +108,9 @@ class LateWorkTest {
             future -> List.of(CompletableFuture.failedFuture(new IOException()), future),
             future -> new Object[] {null, future},
             future -> Map.of("key", future),
+            future -> Map.of("key", future).values(),
+            future -> new ArrayDeque<>(List.of(future)),
+            future -> new ArrayList<>(List.of(future)) {},
             future -> {
               FutureTask<Object> task = new FutureTask<>(future::get);
               Session.daemon("test", task).start();
@@ -193,10 +199,16 @@ class LateWorkTest {
   }
 
   @Test
-  void periodicTaskIsRefusedBecauseItNeverEnds() throws Exception {
-    ScheduledExecutorService timer = Executors.newScheduledThreadPool(1);
-    assertRefused(timer.scheduleAtFixedRate(() -> {}, 1, 1, HOURS));
-    timer.shutdown();
+  void delayedAndPeriodicTasksAreRefusedAndCancelled() throws Exception {
+    try (ScheduledExecutorService timer = Executors.newScheduledThreadPool(1)) {
+      Future<?> delayed = timer.schedule(() -> {}, 1, HOURS);
+      Future<?> periodic = timer.scheduleAtFixedRate(() -> {}, 0, 1, MILLISECONDS);
+      assertRefused(List.of(delayed));
+      assertRefused(periodic);
+      assertTrue(delayed.isCancelled() && periodic.isCancelled());
+      assertSame(delayed, locked(delayed));
+      assertTrue(locked(timer.schedule(() -> 1, 0, HOURS)).isDone());
+    }
   }
 
   private void assertRefused(Object result) throws InterruptedException {
@@ -216,6 +228,7 @@ class LateWorkTest {
             null,
             new int[0],
             List.of(1),
+            refusingAllCalls(List.class),
             cycle,
             done,
             CompletableFuture.completedStage(1),

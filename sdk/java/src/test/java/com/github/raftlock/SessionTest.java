@@ -58,7 +58,8 @@ class SessionTest {
   void start() throws IOException {
     String socket = dir.resolve("s").toString();
     startAgent();
-    client = new Client(socket, HOUR, HOUR, new Clock(dir + "/uptime", () -> 0, suspendedMs::get));
+    Clock clock = new Clock(dir + "/uptime", () -> 0, suspendedMs::get);
+    client = new Client(socket, HOUR, Duration.ZERO, clock);
   }
 
   @AfterEach

@@ -83,7 +83,7 @@ class RaftLockProviderTest {
         () -> {
           assertEquals(there.get("inner").orElseThrow().token(), RaftLockProvider.token());
           LockExtender.extendActiveLock(Duration.ofMillis(300), ZERO);
-          there.lock("inner");
+          there.lock("inner").close();
           assertThrows(RaftLockException.class, RaftLockProvider::token);
         };
     TaskWithResult<Boolean> outer =
