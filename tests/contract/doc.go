@@ -16,7 +16,7 @@
 //	start TOKEN    the work has begun
 //	told           the work was told to stop; once for each call of the work
 //	end            the work is about to return or to fail
-//	done COMMAND   the call of stop, resign, release, close or extend has returned
+//	done COMMAND   the call of stop, resign, release, take, close or extend has returned
 //	timeout resign resign has reported a timeout instead
 //	handle STATE   the answer to "work check": valid or invalid
 //	error TEXT     that call has failed instead
@@ -40,7 +40,11 @@
 //	stop      stop the call as its caller would: context, stop(), cancel, signal, interrupt. Do not wait
 //	resign    resign
 //	release   release the handle that the last work was given
+//	take NAME take this lock too, and never release it
 //	close     close the client
+//
+// A KIND that is not managed takes the lock in a thread or task of its own, does the same work, and releases
+// the lock. That work is told when its handle becomes invalid. Its scenarios are named handle/, and check close.
 //
 // # Warnings
 //
@@ -49,6 +53,7 @@
 // Each comes once for each cause:
 //
 //	did not return within the grace   the grace of resign or close has ended, and the work keeps its lock
+//	was not released within the grace   close frees the lock of a handle
 //	revoked                           at the revocation, and not only at the loss that may follow
 //	maximum time                      when it ends
 //	lost                              when the lock is lost; not after a release or a close in time
@@ -75,6 +80,8 @@
 //
 // A call named CALL-in-OUTER first takes the lock outer/CALL-in-OUTER, and holds it while it waits. OUTER is "lock"
 // for a lock of the same session, and "other" for one of a second client. The outcome is that of the inner call.
+//
+// A call whose name has "periodic" is a try, with the TTL as its minimum time.
 //
 // A call named CALL-loop is the usual loop of an election or an adapter. It takes its lock, prints "start", and works
 // until the lock is lost. It then takes the lock again with the same object, and its outcome is "ok" once it has it.

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
@@ -50,17 +51,20 @@ func goWaiterOf(t *testing.T, r released.Release) program {
 
 func TestGoWaits(t *testing.T) {
 	p := goProgram(t, "waiter")
+	do, periodic := []string{"Do"}, []string{"periodic", "periodic-TryDo"}
 	if r, ok := released.Compared(t); ok {
-		p = goWaiterOf(t, r)
+		p, do, periodic = goWaiterOf(t, r), nil, periodic[:1] // it has no Do
 	}
 	ownSession := []string{"Session.Lock", "RunInSession"}
-	direct := []string{"Lock", "RLock", "permit", "LockAgain", "LockAll"}
+	direct := append([]string{"Lock", "RLock", "permit", "LockAgain", "LockAll"}, do...)
 	outcomes := table{
+		{release: "0.16.0", scenarios: lateTries, calls: []string{"periodic"}, outcome: "ok", why: repeatedJob},
 		{scenarios: outages, calls: ownSession, outcome: "session ended", why: "the caller's own session is not replaced"},
 		{scenarios: lateGrant, calls: ownSession, outcome: "lost or session ended", why: "the caller's own session is not replaced"},
 	}
 	checkWaits(t, p, outcomes, calls{
-		waits:     []string{"Lock", "RLock", "permit", "LockAgain", "LockAll", "Campaign", "Run", "Named"},
+		waits:     append([]string{"Campaign", "Run", "Named"}, direct...),
+		periodic:  periodic,
 		unlimited: []string{"Locker"},
 		tries:     []string{"TryLock"},
 		loops:     []string{"Campaign-loop", "Run-loop", "Named-loop", "Locker-loop"},
@@ -73,7 +77,10 @@ func TestGoWaits(t *testing.T) {
 func TestGo(t *testing.T) {
 	check(t, goProgram(t, "worker"),
 		kind{name: "Run", loop: true, closeWaits: true},
-		kind{name: "RunInSession", loop: true, oneSession: true})
+		kind{name: "RunInSession", loop: true, oneSession: true},
+		kind{name: "Do", closeWaits: true, lacks: []string{"resign"}},
+		kind{name: "Lock", holds: withHandle, closeWaits: true},
+		kind{name: "Session.Lock", holds: withHandle, closeWaits: true})
 }
 
 func goWorker(args []string) {
@@ -90,19 +97,23 @@ func goWorker(args []string) {
 		panic(err)
 	}
 	e, closeAll := election.New(client, nil, name), func(context.Context) error { return client.Close() }
-	if kind == "RunInSession" {
+	take := client.Lock
+	if strings.Contains(kind, "Session") {
 		session, err := client.Session(context.Background())
 		if err != nil {
 			panic(err)
 		}
-		e, closeAll = election.New(client, session, name), session.Close
+		e, closeAll, take = election.New(client, session, name), session.Close, session.Lock
 	}
+	var lockOpts []raftlock.LockOption
 	if atMost > 0 {
 		e.WithHoldAtMost(atMost)
+		lockOpts = append(lockOpts, raftlock.WithHoldAtMost(atMost))
 	}
 
 	running, stop := context.WithCancel(context.Background())
 	defer stop()
+	var handle atomic.Pointer[raftlock.Lock]
 	call := func(ctx context.Context, line string) {
 		var err error
 		command, argument, _ := strings.Cut(line, " ")
@@ -115,11 +126,13 @@ func goWorker(args []string) {
 				return
 			}
 		case "release":
-			err = e.Term().Unlock(ctx)
+			err = handle.Load().Unlock(ctx)
+		case "take":
+			_, err = take(ctx, argument)
 		case "close":
 			err = closeAll(ctx)
 		case "extend":
-			err = e.Term().Extend(fromMillis(argument))
+			err = handle.Load().Extend(fromMillis(argument))
 		}
 		if err != nil {
 			fmt.Println("error", err)
@@ -129,6 +142,7 @@ func goWorker(args []string) {
 	}
 	queue := make(chan string, 1000)
 	work := func(ctx context.Context, term *raftlock.Lock) error {
+		handle.Store(term)
 		token, _ := term.Token()
 		fmt.Println("start", token)
 		defer fmt.Println("end")
@@ -146,7 +160,20 @@ func goWorker(args []string) {
 			}
 		}
 	}
-	go func() { fmt.Println("ended", e.Run(running, "", work)) }()
+	run := func() error {
+		switch kind {
+		case "Do":
+			return client.Do(running, name, work, lockOpts...)
+		case "Lock", "Session.Lock":
+			lock, err := take(running, name)
+			if err != nil {
+				return err
+			}
+			return errors.Join(work(lock.Context(), lock), lock.Unlock(running))
+		}
+		return e.Run(running, "", work)
+	}
+	go func() { fmt.Println("ended", run()) }()
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
 		if line, ok := strings.CutPrefix(in.Text(), "work "); ok {
 			queue <- line

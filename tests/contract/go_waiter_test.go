@@ -18,8 +18,16 @@ import (
 // waiterPriority is the priority of all waiters' direct calls.
 const waiterPriority = 3
 
-// goChecks has the errors that tell what kind of failure a call had. It is empty for a release's client.
-var goChecks map[string]error
+// goChecks has the errors that tell what kind of failure a call had.
+var goChecks = map[string]error{
+	"busy": raftlock.ErrBusy, "unavailable": raftlock.ErrUnavailable, "lost": raftlock.ErrLost, "drained": raftlock.ErrDrained,
+}
+
+// doer has the calls that the previous release's client lacks.
+type doer interface {
+	Do(context.Context, string, func(context.Context, *raftlock.Lock) error, ...raftlock.LockOption) error
+	TryDo(context.Context, string, func(context.Context, *raftlock.Lock) error, ...raftlock.LockOption) (bool, error)
+}
 
 // goWaiter is also compiled with the clients of releases, so this file uses no other file of the package.
 func goWaiter(ttl time.Duration) {
@@ -126,7 +134,18 @@ func goCall(ctx context.Context, client *raftlock.Client, ttl time.Duration, nam
 	if nested {
 		priority = raftlock.WithPriority(0)
 	}
+	step := func(context.Context, *raftlock.Lock) error {
+		work()
+		return nil
+	}
 	switch call {
+	case "Do":
+		return any(client).(doer).Do(ctx, name, step, priority, metadata)
+	case "periodic-TryDo":
+		_, err := any(client).(doer).TryDo(ctx, name, step, raftlock.WithHoldAtLeast(ttl))
+		return err
+	case "periodic":
+		return under(client.TryLock(ctx, name, raftlock.WithHoldAtLeast(ttl)))
 	case "Lock":
 		return under(client.Lock(ctx, name, priority, metadata))
 	case "RLock":

@@ -42,7 +42,7 @@ type program struct {
 	release released.Release // whose client it uses; zero for today's
 }
 
-// kind is a kind of managed work.
+// kind is a kind of managed work, or another way to hold a lock.
 type kind struct {
 	name  string
 	loop  bool     // it is an election: it campaigns again after each term
@@ -53,7 +53,17 @@ type kind struct {
 	ownTTL     bool // its TTL follows from its maximum time, so it always gets one
 	oneSession bool // it needs a session before it is called, and ends with that session
 	closeWaits bool // close cannot tell that the work itself calls it
+
+	holds holding // how work that is not managed holds its lock
 }
+
+type holding int
+
+const (
+	managed holding = iota
+	withHandle
+	inBlock // the client knows that a block will release the lock
+)
 
 func (k kind) has(command string) bool { return !slices.Contains(k.lacks, command) }
 
@@ -65,7 +75,7 @@ func check(t *testing.T, p program, kinds ...kind) {
 	tests := map[string]func(*testing.T){}
 	for _, k := range kinds {
 		for _, s := range scenarios {
-			if s.only == nil || s.only(k) {
+			if s.isFor(k) {
 				tests[k.name+"/"+s.name] = func(t *testing.T) { s.story(&trial{T: t, program: p, kind: k}) }
 			}
 		}

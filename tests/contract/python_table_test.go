@@ -32,6 +32,7 @@ var pythonCalls = calls{
 	fragile:   withAsync("lock-in-lock"),
 	loops:     slices.Concat(pollingLoops, withAsync("run-loop"), []string{"tooz-loop"}),
 	jobs:      withAsync("scheduled"),
+	periodic:  withAsync("periodic"),
 }
 
 // nestedCalls returns the calls under an outer lock, with a prefix. They need waiters of their own: on a
@@ -50,6 +51,7 @@ func nestedCalls(group, prefix string) calls {
 const outerIsLost = "the caller must not go on without its outer lock"
 
 var pythonTable = table{
+	{release: "0.16.0", scenarios: lateTries, calls: pythonCalls.periodic, outcome: "ok", why: repeatedJob},
 	{scenarios: outages, calls: slices.Concat(inSameSession, inOtherSession), outcome: "session ended", why: outerIsLost},
 	{scenarios: lateGrant, calls: slices.Concat(inSameSession, inOtherSession), outcome: "lost or session ended", why: outerIsLost},
 	{scenarios: []string{"agent-stopped"}, calls: plainInSession, outcome: "timeout", why: outerIsLost},

@@ -41,5 +41,9 @@ func TestPython(t *testing.T) {
 		kind{name: "run", loop: true},
 		kind{name: "async-run", loop: true},
 		kind{name: "scheduled", tries: true, ownTTL: true, deaf: true, lacks: []string{"stop", "resign", "close"}},
-		kind{name: "async-scheduled", tries: true, ownTTL: true, lacks: []string{"resign", "close"}})
+		kind{name: "async-scheduled", tries: true, ownTTL: true, lacks: []string{"resign", "close"}},
+		kind{name: "lock", holds: withHandle},
+		kind{name: "with", holds: inBlock},
+		kind{name: "async-lock", holds: withHandle},
+		kind{name: "async-with", holds: inBlock})
 }

@@ -20,8 +20,14 @@ func TestRunWaits(t *testing.T) {
 	p := goProgram(t, "run-waiter")
 	p.release, _ = released.Compared(t)
 	all := []string{"run", "shared", "permit"}
-	checkWaits(t, p, nil, calls{
-		unlimited: all, direct: all, steadfast: all,
+	periodic := []string{"periodic"}
+	outcomes := table{
+		{release: "0.16.0", scenarios: lateTries, calls: periodic, outcome: "ok", why: repeatedJob},
+		{scenarios: []string{"try-cut-off"}, calls: periodic, outcome: "exit status 75", why: "the status for no quorum"},
+		{scenarios: []string{"try-agent-down"}, calls: periodic, outcome: "exit status 69", why: "the status for no agent"},
+	}
+	checkWaits(t, p, outcomes, calls{
+		unlimited: all, direct: all, steadfast: all, periodic: periodic,
 		only: slices.Concat(retries, []string{"restart", "agent-stopped", "cut-off", "begin-cut-off", "begin-agent-down", "drain"}),
 	})
 }
@@ -42,7 +48,7 @@ func runWaiter(ttl time.Duration) {
 		cmd := exec.Command(cli, slices.Concat(
 			[]string{"run", "--ttl", ttl.String(), "--priority", fmt.Sprint(waiterPriority), "--metadata", "command=" + name},
 			[]string{"--timeout", never.String()}, // without it, a run that finds no agent exits
-			map[string][]string{"shared": {"--shared"}, "permit": {"--permits", "2"}}[name],
+			map[string][]string{"shared": {"--shared"}, "permit": {"--permits", "2"}, "periodic": {"--hold-at-least", ttl.String()}}[name],
 			[]string{name, "--", "sh", "-c", "echo start " + name + "; exec cat"},
 		)...)
 		cmd.Stdin, cmd.Stdout, cmd.Stderr = returning, os.Stdout, os.Stderr

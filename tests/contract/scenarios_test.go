@@ -10,6 +10,7 @@ import (
 // The key phrases of the warnings.
 const (
 	graceEnded   = "did not return within the grace"
+	unreleased   = "was not released within the grace"
 	revoked      = "revoked"
 	maximumTime  = "maximum time"
 	lost         = "lost"
@@ -19,7 +20,7 @@ const (
 	shortTerms   = "returns at once"
 )
 
-var phrases = []string{graceEnded, revoked, maximumTime, lost, overdue, stillWaiting, leftElection, shortTerms}
+var phrases = []string{graceEnded, unreleased, revoked, maximumTime, lost, overdue, stillWaiting, leftElection, shortTerms}
 
 const (
 	defaultGrace = 5 * time.Second
@@ -51,6 +52,11 @@ type scenario struct {
 	row   row             // empty for what the page says outside its table
 	only  func(kind) bool // nil for all kinds
 	story func(*trial)
+}
+
+// isFor reports whether the scenario applies. Those named handle/ are for the kinds that are not managed.
+func (s scenario) isFor(k kind) bool {
+	return strings.HasPrefix(s.name, "handle/") == (k.holds != managed) && (s.only == nil || s.only(k))
 }
 
 func with(command string) func(kind) bool { return func(k kind) bool { return k.has(command) } }
@@ -226,6 +232,24 @@ var scenarios = []scenario{
 		t.expectFree()
 		t.expectSince(t.began, short)
 	}},
+	{"close-has-one-grace", closeRow, with("close"), func(t *trial) {
+		t.startWork(times{ttl: never, grace: short})
+		t.send("take other")
+		t.expect("done take")
+		sent := t.send("close")
+		time.Sleep(short - moment)
+		t.finishWork()
+		returned := time.Now()
+		t.expect("done close")
+		t.expectSince(sent, short)
+		if time.Since(returned) >= short {
+			t.Error("close has waited a second grace for the other lock")
+		}
+		t.await("the other lock is free", func() bool {
+			_, err := t.rivalClient.TryLock(t.Context(), "other")
+			return err == nil
+		})
+	}},
 	{"close-without-work", closeRow, func(k kind) bool { return k.has("close") && !k.tries }, func(t *trial) {
 		t.startStandby(calm)
 		t.send("close")
@@ -343,5 +367,41 @@ var scenarios = []scenario{
 			t.expectStart()
 		}
 		t.expectLog(shortTerms)
+	}},
+
+	{"handle/close", row{}, nil, func(t *trial) {
+		t.startWork(times{ttl: short, grace: never})
+		t.send("close")
+		t.expectTold()
+		time.Sleep(short) // the lock needs renewals
+		t.expectInvalid()
+		t.expectHeld("done close")
+		t.finishWork()
+		t.expectFree()
+		t.expect("done close")
+		t.expectLog("")
+	}},
+	{"handle/close-past-the-grace", row{}, nil, func(t *trial) {
+		t.startWork(times{ttl: never, grace: 2 * time.Second})
+		t.expectAfterGrace(t.send("close"), 2*time.Second)
+	}},
+	{"handle/close-and-loss", row{}, nil, func(t *trial) {
+		t.startWork(calm)
+		t.send("close")
+		t.expectHeld("done close")
+		t.agent.LoseName(lockName)
+		t.expect("done close")
+	}},
+	{"handle/close-from-the-holder", row{}, func(k kind) bool { return !k.closeWaits }, func(t *trial) {
+		t.startWork(calm)
+		t.send("work close")
+		t.expect("done close")
+		t.expectFree()
+		t.expectInvalid()
+		t.expectLog("")
+	}},
+	{"handle/close-from-an-unknown-holder", row{}, func(k kind) bool { return k.closeWaits }, func(t *trial) {
+		t.startWork(times{ttl: never, grace: 2 * time.Second})
+		t.expectAfterGrace(t.send("work close"), 2*time.Second)
 	}},
 }

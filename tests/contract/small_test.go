@@ -23,7 +23,9 @@ func TestNode(t *testing.T) {
 	check(t, program{args: []string{"node", "testdata/worker.mjs"}},
 		kind{name: "lead", loop: true, lacks: []string{"resign"}},
 		kind{name: "withLock", lacks: []string{"stop", "resign"}},
-		kind{name: "tryWithLock", tries: true, lacks: []string{"stop", "resign"}})
+		kind{name: "tryWithLock", tries: true, lacks: []string{"stop", "resign"}},
+		kind{name: "lock", holds: withHandle, closeWaits: true},
+		kind{name: "using", holds: inBlock, closeWaits: true})
 }
 
 func TestNodeWaits(t *testing.T) {
@@ -34,6 +36,7 @@ func TestNodeWaits(t *testing.T) {
 		unlimited: []string{"lead"},
 		steadfast: []string{"lead"},
 		loops:     []string{"lead-loop"},
+		periodic:  []string{"periodic"},
 		tries:     []string{"tryLock"},
 		fragile:   []string{"lock-in-lock", "lock-in-other"},
 	})
@@ -58,6 +61,7 @@ func TestJavaWaits(t *testing.T) {
 		steadfast: []string{"lead"},
 		loops:     []string{"lead-loop", "Mutex-loop", "registry-loop"},
 		jobs:      []string{"ShedLock"},
+		periodic:  []string{"periodic"},
 		tries:     []string{"tryLock"},
 		fragile:   []string{"lock-in-lock", "lock-in-other"},
 	})
@@ -67,5 +71,7 @@ func TestJava(t *testing.T) {
 	check(t, javaProgram(t, "Worker"),
 		kind{name: "lead", loop: true, lacks: []string{"resign"}},
 		kind{name: "executeLocked", lacks: []string{"stop", "resign", "release", "maximum", "extend"}},
-		kind{name: "ShedLock", tries: true, deaf: true, ownTTL: true, lacks: []string{"stop", "resign", "release", "close"}})
+		kind{name: "ShedLock", tries: true, deaf: true, ownTTL: true, lacks: []string{"stop", "resign", "release", "close"}},
+		kind{name: "lock", holds: withHandle},
+		kind{name: "Mutex", holds: withHandle, deaf: true})
 }

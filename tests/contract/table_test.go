@@ -32,6 +32,11 @@ var retries = []string{"retry-cut-off", "retry-agent-down", "retry-afterwards"}
 // jobEnds are the scenarios in which a scheduled job ends during an outage.
 var jobEnds = []string{"job-ends-cut-off", "job-ends-agent-down"}
 
+// lateTries are the scenarios in which an outage outlasts the minimum time of a try.
+var lateTries = []string{"try-cut-off", "try-agent-down"}
+
+const repeatedJob = "the caller's limit replaced that of the try, which could then repeat another host's job"
+
 // outcomes returns what a cell allows in a release, or today for "".
 func (tb table) outcomes(release, scenario, call, usual string) []string {
 	outcome := usual
@@ -54,7 +59,7 @@ func (tb table) outcomes(release, scenario, call, usual string) []string {
 func (tb table) validate(t *testing.T, groups []calls) {
 	var known []string
 	for _, c := range groups {
-		known = slices.Concat(known, c.waiting(), c.tries, c.loops, c.jobs)
+		known = slices.Concat(known, c.waiting(), c.tries, c.loops, c.jobs, c.periodic)
 	}
 	for _, c := range tb {
 		if c.why == "" {

@@ -247,13 +247,35 @@ func (t *trial) finishWork() {
 func (t *trial) expectKeptForWork() {
 	t.Helper()
 	t.expectWarning(graceEnded)
-	t.send("work check")
-	if state := t.expect("handle"); state != "invalid" {
-		t.Fatalf("after the grace, the work's handle is %s", state)
-	}
+	t.expectInvalid()
 	t.expectHeld()
 	t.finishWork()
 	t.expectFree()
+}
+
+func (t *trial) expectInvalid() {
+	t.Helper()
+	t.send("work check")
+	if state := t.expect("handle"); state != "invalid" {
+		t.Fatalf("the work's handle is still %s", state)
+	}
+}
+
+// expectAfterGrace follows a close that waits in vain for work that is not managed. Only a block keeps its lock.
+func (t *trial) expectAfterGrace(closed time.Time, grace time.Duration) {
+	t.Helper()
+	if t.kind.holds == inBlock {
+		t.expect("done close")
+		t.expectSince(closed, grace)
+		t.expectKeptForWork()
+		t.expectLog(graceEnded)
+		return
+	}
+	t.expectFree()
+	t.expectSince(closed, grace)
+	t.expect("done close")
+	t.expectInvalid()
+	t.expectLog(unreleased, lost)
 }
 
 // expectNextTerm checks what follows a term that has ended: another one, or the end of the call.

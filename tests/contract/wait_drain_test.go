@@ -5,15 +5,8 @@ import (
 	"strings"
 	"time"
 
-	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
-
-func init() {
-	goChecks = map[string]error{
-		"busy": raftlock.ErrBusy, "unavailable": raftlock.ErrUnavailable, "lost": raftlock.ErrLost, "drained": raftlock.ErrDrained,
-	}
-}
 
 // drain makes the calls on a drained host: first with new clients, and then with used ones.
 func (t *waitTrial) drain() {

@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// shortestTry is how long a try waits for an agent and a leader, however short its minimum time is.
+const shortestTry = 5 * time.Second
+
 // An outage starts the agents and the waiter, and returns the functions that begin and end it.
 type outage func(*waitTrial) (begin, end func())
 
@@ -30,6 +33,21 @@ func (t *waitTrial) beginIn(start outage) {
 	t.expectCount("start", t.calls.patient(), 0)
 	end()
 	t.expectOutcome(t.calls.patient(), "ok")
+}
+
+// tryIn makes tries with a minimum time during an outage. They give up, although their callers would wait.
+func (t *waitTrial) tryIn(start outage) {
+	begin, end := start(t)
+	begin()
+	began, all := time.Now(), t.calls.periodic
+	t.send("return")
+	t.call(all, never)
+	failing := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return slices.Contains(t.allowed(name, "timeout"), "ok") })
+	t.await("a try gives up", func() bool { return slices.ContainsFunc(all, t.hasEnded) || time.Since(began) > pastTheLease })
+	t.expectSince(began, shortestTry)
+	t.awaitEach(failing, "gives up", t.hasEnded)
+	end()
+	t.expectOutcome(all, "timeout")
 }
 
 // loseIn returns when an outage has cost each call its lock, and the caller has handled that.

@@ -22,6 +22,7 @@ type calls struct {
 	lasting   []string // they wait under an outer lock, with a lease that outlasts every fault
 	loops     []string // they take their lock again, with the same object, when they have lost it
 	jobs      []string // they run a scheduled job, whose lease outlasts every fault
+	periodic  []string // they try with a minimum time, which is the waiter's TTL
 
 	steadfast []string // those of the above that wait for the end of a drain
 	direct    []string // those of the above that pass a priority and metadata, and get the client's own error
@@ -42,6 +43,9 @@ func (c calls) waiting() []string { return slices.Concat(c.expiring(), c.lasting
 func (c calls) takePart(scenario string) bool {
 	if slices.Contains(jobEnds, scenario) {
 		return len(c.jobs) > 0
+	}
+	if slices.Contains(lateTries, scenario) {
+		return len(c.periodic) > 0
 	}
 	return c.only == nil || slices.Contains(c.only, scenario)
 }
@@ -129,6 +133,9 @@ var waitScenarios = map[string]func(*waitTrial){
 
 	"job-ends-cut-off":    func(t *waitTrial) { t.endJobsIn(cutOff) },
 	"job-ends-agent-down": func(t *waitTrial) { t.endJobsIn(agentDown) },
+
+	"try-cut-off":    func(t *waitTrial) { t.tryIn(cutOff) },
+	"try-agent-down": func(t *waitTrial) { t.tryIn(agentDown) },
 
 	"drain":    (*waitTrial).drain,
 	"timeouts": (*waitTrial).timeOut,

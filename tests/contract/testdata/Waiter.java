@@ -80,6 +80,7 @@ public final class Waiter {
         case "shared" -> under(client.lock(name, options.shared()), name);
         case "permit" -> under(client.lock(name, options.permits(2)), name);
         case "tryLock" -> under(client.tryLock(name, options).orElseThrow(), name);
+        case "periodic" -> under(client.tryLock(name, options.timeout(limit).holdAtLeast(ttl)).orElseThrow(), name);
         case "executeLocked" -> new RaftLockRegistry(client, "").executeLocked(name, () -> work(name));
         case "Mutex.lock" -> {
           mutex.lock();

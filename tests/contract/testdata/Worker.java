@@ -64,6 +64,18 @@ public final class Worker {
           new DefaultLockingTaskExecutor(new RaftLockProvider(client))
               .executeWithLock(task, new LockConfiguration(Instant.now(), name, atMost, Duration.ZERO));
         }
+        case "lock" -> {
+          try (Lock lock = client.lock(name)) {
+            lock.lost().thenRun(() -> System.out.println("told"));
+            work(lock.token(), lock::isValid);
+          }
+        }
+        case "Mutex" -> {
+          Mutex mutex = client.mutex(name);
+          mutex.lock();
+          work(mutex.token(), mutex::isHeldByCurrentThread);
+          mutex.unlock();
+        }
         default -> throw new AssertionError(kind);
       }
       return "without an error";
@@ -105,12 +117,13 @@ public final class Worker {
       switch (words[0]) {
         case "stop" -> caller.interrupt();
         case "release" -> term.close();
+        case "take" -> client.lock(words[1]);
         case "close" -> client.close();
         case "extend" -> extend(millis(words[1]));
         default -> throw new AssertionError(line);
       }
       System.out.println("done " + words[0]);
-    } catch (RuntimeException e) {
+    } catch (RuntimeException | InterruptedException e) {
       System.out.println("error " + e);
     }
   }

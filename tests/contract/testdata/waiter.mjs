@@ -4,7 +4,8 @@ import { createInterface } from 'node:readline';
 import { Client } from '../../../sdk/node/dist/index.js';
 
 const clients = {};
-const newClient = () => new Client({ ttlMs: Number(process.argv[2]) });
+const ttlMs = Number(process.argv[2]);
+const newClient = () => new Client({ ttlMs });
 const outerLocks = [];
 let letReturn;
 const returning = new Promise((resolve) => (letReturn = resolve));
@@ -35,6 +36,7 @@ async function call(name, timeoutMs) {
   const terms = { shared: { shared: true }, permit: { permits: 2 } }[name];
   const options = { timeoutMs, priority: outer ? 0 : 3, metadata: { command: name }, ...terms };
   if (name === 'withLock') return await client.withLock(name, options, work);
+  if (name === 'periodic') return await client.tryWithLock(name, { timeoutMs, holdAtLeastMs: ttlMs }, work);
   // A try has a default limit, which a busy host could miss.
   const lock = await (name === 'tryLock' ? client.tryLock(name, { timeoutMs: 3_600_000 }) : client.lock(name, options));
   await work();

@@ -39,9 +39,8 @@ def checking(name: str) -> Iterator[None]:
     try:
         yield
     except raftlock.RaftLockError as err:
-        # A release's client lacks some of these classes.
         classes = {
-            c: getattr(raftlock, f"{c.title()}Error", ()) for c in ("busy", "unavailable", "lost", "drained")
+            c: getattr(raftlock, f"{c.title()}Error") for c in ("busy", "unavailable", "lost", "drained")
         }
         say("checks", name, *(check for check, cls in classes.items() if isinstance(err, cls)))
         raise
@@ -103,6 +102,8 @@ def taking(client: Any, name: str, limit: float | None) -> Any:
     options = {"timeout": limit, "priority": 0 if outer else 3, "metadata": {"command": name}}
     if kind == "lock_all":
         return client.lock_all([f"1/{name}", name], **options)
+    if kind == "periodic":
+        return client.try_lock(name, timeout=limit, hold_at_least=ttl)
     if kind == "try_lock":
         return client.try_lock(name)
     return client.lock(name, **options, **OPTIONS.get(kind, {}))

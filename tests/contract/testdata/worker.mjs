@@ -7,16 +7,18 @@ const [ttlMs, graceMs, holdAtMostMs] = times.map((ms) => Number(ms) || undefined
 const client = new Client({ ttlMs, graceMs });
 const stop = new AbortController();
 const queue = [];
+const others = [];
 let wake = () => {};
 let handle;
 
 async function call(line) {
-  const [command, ms] = line.split(' ');
+  const [command, argument] = line.split(' ');
   const calls = {
     stop: () => stop.abort(),
     release: () => handle.unlock(),
     close: () => client.close(),
-    extend: () => handle.extend(Number(ms)),
+    extend: () => handle.extend(Number(argument)),
+    take: async () => others.push(await client.lock(argument)),
   };
   try {
     await calls[command]();
@@ -46,8 +48,18 @@ async function work(lock) {
   }
 }
 
+const unmanaged = {
+  async lock() {
+    const lock = await client.lock(name);
+    await work(lock).finally(() => lock.unlock());
+  },
+  async using() {
+    await using lock = await client.lock(name);
+    await work(lock);
+  },
+};
 const ended = (outcome) => console.log(`ended ${outcome}`);
-client[kind](name, { holdAtMostMs, signal: stop.signal }, work).then(ended, ended);
+(unmanaged[kind]?.() ?? client[kind](name, { holdAtMostMs, signal: stop.signal }, work)).then(ended, ended);
 for await (const line of createInterface({ input: process.stdin })) {
   if (line.startsWith('work ')) wake(queue.push(line.slice('work '.length)));
   else void call(line);

@@ -15,7 +15,8 @@ kind, name = sys.argv[1:3]
 ttl, grace, at_most = (int(millis) / 1000 for millis in sys.argv[3:6])
 options: dict[str, Any] = {key: value for key, value in {"ttl": ttl, "grace": grace}.items() if value}
 for_work: queue.SimpleQueue[str] = queue.SimpleQueue()
-handles: list[raftlock.Lock] = []
+handles: list[Any] = []  # the last one is the work's
+others: list[object] = []
 
 
 def say(*words: object) -> None:
@@ -35,8 +36,8 @@ def reporting(success: str, failure: str) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def working() -> Iterator[None]:
-    handles.append(raftlock.current_lock())
+def working(lock: object) -> Iterator[None]:
+    handles.append(lock if kind.endswith(("lock", "with")) else raftlock.current_lock())
     say("start", handles[-1].token)
     try:
         yield
@@ -50,7 +51,7 @@ def next_command() -> str:
     if line == "fail":
         raise RuntimeError("broken step")
     if line == "check":
-        say("handle", "valid" if raftlock.current_lock().valid() else "invalid")
+        say("handle", "valid" if handles[-1].valid() else "invalid")
         return ""
     if not line.startswith("extend"):
         return line
@@ -76,14 +77,15 @@ def with_threads() -> None:
         "resign": election.resign,
         "release": lambda: handles[-1].release(),
         "close": client.close,
+        "take other": lambda: others.append(client.lock("other")),
     }
 
     def call(command: str) -> None:
         with reporting(f"done {command}", "error"):
             calls[command]()
 
-    def work(_: object, ended: threading.Event) -> None:
-        with working():
+    def work(lock: object, ended: Any) -> None:
+        with working(lock):
             while (command := next_command()) != "return":
                 if command:
                     call(command)
@@ -91,12 +93,22 @@ def with_threads() -> None:
                     say("told")
                     ended = threading.Event()
 
+    def job() -> None:
+        work(None, threading.Event())
+
     def run() -> None:
         with reporting("ended", "ended"):
             if kind == "run":
                 election.run(work)
+            elif kind == "lock":
+                lock = client.lock(name)
+                work(lock, lock.lost)
+                lock.release()
+            elif kind == "with":
+                with client.lock(name) as lock:
+                    work(lock, lock.lost)
             else:
-                raftlock.scheduled(name, at_least=0, at_most=at_most)(work)(None, threading.Event())
+                raftlock.scheduled(name, at_least=0, at_most=at_most)(job)()
 
     threading.Thread(target=run).start()
     read_commands(lambda command: threading.Thread(target=call, args=[command]).start())
@@ -112,11 +124,15 @@ async def with_asyncio() -> None:
                 running.cancel()
             elif command == "release":
                 await asyncio.to_thread(handles[-1].release)
+            elif command == "take other":
+                others.append(await client.lock("other"))
             else:
-                await (election.resign() if command == "resign" else client.close())
+                # A task is cancelled when the lock of its block ends, even by its own close.
+                with contextlib.suppress(*[asyncio.CancelledError] if kind == "async-with" else []):
+                    await (election.resign() if command == "resign" else client.close())
 
-    async def work(_: object) -> None:
-        with working():
+    async def work(lock: object) -> None:
+        with working(lock):
             while (command := next_command()) != "return":
                 if command:
                     await call(command)
@@ -125,12 +141,27 @@ async def with_asyncio() -> None:
                 except asyncio.CancelledError:
                     say("told")
 
+    async def job() -> None:
+        await work(None)
+
+    async def tell_at_loss(lock: raftlock.AsyncLock) -> None:
+        await lock.lost.wait()
+        say("told")
+
     async def run() -> None:
         with reporting("ended", "ended"):
             if kind == "async-run":
                 await election.run(work)
+            elif kind == "async-lock":
+                lock = await client.lock(name)
+                others.append(asyncio.create_task(tell_at_loss(lock)))
+                await work(lock)
+                await lock.release()
+            elif kind == "async-with":
+                async with await client.lock(name) as lock:
+                    await work(lock)
             else:
-                await raftlock.scheduled(name, at_least=0, at_most=at_most)(work)(None)
+                await raftlock.scheduled(name, at_least=0, at_most=at_most)(job)()
 
     running, loop = asyncio.create_task(run()), asyncio.get_running_loop()
     await asyncio.to_thread(read_commands, lambda line: asyncio.run_coroutine_threadsafe(call(line), loop))
