@@ -287,6 +287,31 @@ def test_a_task_is_refused(decorator: Callable[..., Callable[..., object]]) -> N
         raftlock.scheduled("report", at_least=10, at_most=60)(task)
 
 
+def test_tasks_with_arguments() -> None:
+    app, queue = celery.Celery(), huey.MemoryHuey(immediate=True)
+    with Agent() as agent:
+        times = {"at_least": 60, "at_most": 60, "socket": agent.socket}
+
+        @app.task(bind=True)
+        @raftlock.scheduled("report", **times)
+        def report(self: celery.Task) -> str:
+            return "done"
+
+        @app.task(bind=True)
+        @raftlock.scheduled(lambda self, shop: f"sync/{shop}", **times)
+        def sync(self: celery.Task, shop: str) -> str:
+            return shop
+
+        @queue.task()
+        @raftlock.scheduled(lambda shop: f"count/{shop}", **times)
+        def count(shop: str) -> str:
+            return shop
+
+        assert [report.apply().get() for _ in range(2)] == ["done", raftlock.SKIPPED]
+        assert [sync.apply([shop]).get() for shop in "aba"] == ["a", "b", raftlock.SKIPPED]
+        assert [count(shop).get() for shop in "aba"] == ["a", "b", raftlock.SKIPPED]
+
+
 Scenario = Callable[[Site], None]
 SCENARIOS = [
     apscheduler_waits_for_its_agent,

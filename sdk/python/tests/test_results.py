@@ -245,7 +245,7 @@ def test_a_scheduled_job_keeps_its_lock_for_a_list_of_futures(agent, client, is_
 
 
 def test_a_scheduled_job_can_return_what_is_harmless(agent, client):
-    once = raftlock.scheduled("results/job", at_least=0, at_most=60, socket=agent.socket)
+    once = raftlock.scheduled(lambda *_: "results/job", at_least=0, at_most=60, socket=agent.socket)
 
     async def returns(result):
         return result

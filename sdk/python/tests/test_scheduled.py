@@ -18,11 +18,15 @@ import raftlock
 from raftlock import _scheduled
 
 
+def always(name):
+    return lambda *_, **__: name
+
+
 def test_one_of_many_runs_the_job(agent, client):
     """Each thread is a host: it has a session of its own."""
     ran = []
 
-    @raftlock.scheduled("job/many", at_least=300, at_most=60, socket=agent.socket)
+    @raftlock.scheduled(always("job/many"), at_least=300, at_most=60, socket=agent.socket)
     def job(n, *, add):
         """It adds."""
         assert client.get("job/many").held
@@ -44,7 +48,7 @@ def test_one_of_many_runs_the_job(agent, client):
 def test_async(agent):
     ran = []
 
-    @raftlock.scheduled("job/async", at_least=300, at_most=60, socket=agent.socket)
+    @raftlock.scheduled(always("job/async"), at_least=300, at_most=60, socket=agent.socket)
     async def job(n):
         await asyncio.sleep(0)
         ran.append(n)
@@ -62,7 +66,7 @@ def test_errors_of_the_job(agent):
     """They are passed on, also the one that means "skipped" if it comes from scheduled itself."""
     for n, error in enumerate((KeyError("x"), raftlock.HeldError("another lock"))):
 
-        @raftlock.scheduled(f"job/fails{n}", at_least=300, at_most=60, socket=agent.socket)
+        @raftlock.scheduled(always(f"job/fails{n}"), at_least=300, at_most=60, socket=agent.socket)
         def job(error=error):
             raise error
 
@@ -74,7 +78,7 @@ def test_errors_of_the_job(agent):
 
 def test_the_lock_is_lost_while_the_job_runs(agent, lose):
     with pytest.raises(raftlock.LostError):
-        raftlock.scheduled("job/lost", at_least=0, at_most=60, socket=agent.socket)(lose)()
+        raftlock.scheduled(always("job/lost"), at_least=0, at_most=60, socket=agent.socket)(lose)()
 
 
 def test_a_job_without_an_agent(tmp_path):
@@ -123,7 +127,7 @@ def test_how_long_a_job_waits_for_its_agent(monkeypatch, job, options, limit):
     for client in raftlock.Client, raftlock.AsyncClient:
         monkeypatch.setattr(client, "_acquire", give_up)
     with pytest.raises(TimeoutError) as err:
-        asyncio.run(raftlock.scheduled("a", at_most=600, **options)(job)())
+        asyncio.run(raftlock.scheduled(always("a"), at_most=600, **options)(job)())
     assert err.value.args == (limit,)
 
 
@@ -256,14 +260,17 @@ def name(request):
 @pytest.mark.parametrize("wrap", [bare, decorated, functools.partial, method, callable_object, anonymous])
 @pytest.mark.parametrize("work", WORK)
 def test_the_lock_is_held_while_the_work_runs(agent, client, name, wrap, work):
-    job = raftlock.scheduled(name, at_least=0, at_most=60, socket=agent.socket)(wrap(work))
+    job = raftlock.scheduled(always(name), at_least=0, at_most=60, socket=agent.socket)(wrap(work))
     assert use(job, lambda: client.get(name).held) == [True, True]
     assert not client.get(name).held
 
 
 def test_a_future_keeps_the_lock_until_it_is_done(agent, client, name):
     pending = Future()
-    assert raftlock.scheduled(name, at_least=0, at_most=60, socket=agent.socket)(lambda: pending)() is pending
+    assert (
+        raftlock.scheduled(always(name), at_least=0, at_most=60, socket=agent.socket)(lambda: pending)()
+        is pending
+    )
     gc.collect()
     assert client.get(name).held
     pending.set_result(1)
@@ -273,7 +280,9 @@ def test_a_future_keeps_the_lock_until_it_is_done(agent, client, name):
 @pytest.mark.parametrize("wrap", [bare, decorated, functools.partial, method, callable_object])
 def test_a_skipped_job_can_be_awaited_or_iterated(agent, client, name, wrap):
     def call(work):
-        return raftlock.scheduled(name, at_least=0, at_most=60, socket=agent.socket)(wrap(work))(pytest.fail)
+        return raftlock.scheduled(always(name), at_least=0, at_most=60, socket=agent.socket)(wrap(work))(
+            pytest.fail
+        )
 
     async def main():
         return await call(coroutine), [item async for item in call(async_generator)]
@@ -289,7 +298,7 @@ def test_a_skipped_job_can_be_awaited_or_iterated(agent, client, name, wrap):
 
 def test_a_decorator_may_run_the_coroutine_itself(agent, client, name):
     blocking = functools.wraps(coroutine)(lambda step: asyncio.run(coroutine(step)))
-    job = raftlock.scheduled(name, at_least=300, at_most=60, socket=agent.socket)(blocking)
+    job = raftlock.scheduled(always(name), at_least=300, at_most=60, socket=agent.socket)(blocking)
     assert job(lambda: client.get(name).held) == [True, True]
     assert job(pytest.fail) == raftlock.SKIPPED
 
@@ -298,7 +307,7 @@ def test_a_decorator_may_run_the_coroutine_itself(agent, client, name):
 @pytest.mark.parametrize("work", WORK)
 def test_a_retry_after_an_error(agent, client, name, work, release_on_error):
     job = raftlock.scheduled(
-        name, at_least=300, at_most=60, socket=agent.socket, release_on_error=release_on_error
+        always(name), at_least=300, at_most=60, socket=agent.socket, release_on_error=release_on_error
     )(work)
     with pytest.raises(ZeroDivisionError):
         use(job, lambda: 1 / 0)
@@ -329,7 +338,7 @@ def test_a_generator_stops_when_its_lock_is_lost(agent, name, lose, work):
     steps = []
     with pytest.raises(raftlock.LostError):
         use(
-            raftlock.scheduled(name, at_least=0, at_most=60, socket=agent.socket)(work),
+            raftlock.scheduled(always(name), at_least=0, at_most=60, socket=agent.socket)(work),
             lambda: steps.append(lose()),
         )
     assert len(steps) == 1
@@ -343,20 +352,20 @@ def test_a_coroutine_is_cancelled_when_its_lock_is_lost(agent, name, lose, wrap)
         pytest.fail("it went on")
 
     with pytest.raises(raftlock.LostError):
-        use(raftlock.scheduled(name, at_least=0, at_most=60, socket=agent.socket)(wrap(work)), lose)
+        use(raftlock.scheduled(always(name), at_least=0, at_most=60, socket=agent.socket)(wrap(work)), lose)
 
 
 def test_a_coroutine_does_not_begin_after_its_lock_is_lost(agent, name, lose):
-    work = raftlock.scheduled(name, at_least=0, at_most=60, socket=agent.socket)(decorated(coroutine))(
-        pytest.fail
-    )
+    work = raftlock.scheduled(always(name), at_least=0, at_most=60, socket=agent.socket)(
+        decorated(coroutine)
+    )(pytest.fail)
     lose()
     with pytest.raises(raftlock.LostError):
         asyncio.run(work)
 
 
 def test_send_throw_and_return_pass_through_a_generator(agent, name):
-    @raftlock.scheduled(name, at_least=0, at_most=60, socket=agent.socket)
+    @raftlock.scheduled(always(name), at_least=0, at_most=60, socket=agent.socket)
     def job():
         try:
             yield (yield)
@@ -372,7 +381,7 @@ def test_send_throw_and_return_pass_through_a_generator(agent, name):
 
 @pytest.mark.parametrize("begun", [False, True])
 def test_a_generator_that_is_dropped_releases_the_lock(agent, client, name, begun):
-    steps = raftlock.scheduled(name, at_least=0, at_most=60, socket=agent.socket)(generator)(int)
+    steps = raftlock.scheduled(always(name), at_least=0, at_most=60, socket=agent.socket)(generator)(int)
     if begun:
         next(steps)
     assert client.get(name).held
@@ -385,5 +394,5 @@ def test_a_generator_that_is_dropped_releases_the_lock(agent, client, name, begu
 )
 def test_a_context_manager_is_refused(agent, client, name, work):
     with pytest.raises(TypeError, match="context manager"):
-        raftlock.scheduled(name, at_least=300, at_most=60, socket=agent.socket)(work)(pytest.fail)
+        raftlock.scheduled(always(name), at_least=300, at_most=60, socket=agent.socket)(work)(pytest.fail)
     assert not client.get(name).held

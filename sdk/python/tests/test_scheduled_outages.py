@@ -53,7 +53,9 @@ def test_a_try_that_was_granted_too_late_is_undone(own_agent: Agent, monkeypatch
     with monkeypatch.context() as patch:
         patch.setattr(raftlock.Lock, "_obtained", time_out)
         with pytest.raises(raftlock.WaitTimeout):
-            raftlock.scheduled("job", at_least=600, at_most=3600, socket=own_agent.socket)(pytest.fail)()
+            raftlock.scheduled(lambda: "job", at_least=600, at_most=3600, socket=own_agent.socket)(
+                pytest.fail
+            )()
     own_agent.start()
     eventually(lambda: not sessions_at(own_agent.socket))
     with raftlock.Client(own_agent.socket) as client:
@@ -61,7 +63,7 @@ def test_a_try_that_was_granted_too_late_is_undone(own_agent: Agent, monkeypatch
 
 
 def test_daemon_threads_try_for_one_ttl(own_agent: Agent) -> None:
-    raftlock.scheduled("job", at_least=0, at_most=3600, socket=own_agent.socket)(own_agent.stop)(
+    raftlock.scheduled(lambda _: "job", at_least=0, at_most=3600, socket=own_agent.socket)(own_agent.stop)(
         signal.SIGKILL
     )
     (session,) = sessions_at(own_agent.socket)
@@ -78,5 +80,7 @@ def test_daemon_threads_try_for_one_ttl(own_agent: Agent) -> None:
 
 def test_a_call_that_never_reached_an_agent_leaves_no_threads(tmp_path: Path) -> None:
     with pytest.raises(raftlock.WaitTimeout):
-        raftlock.scheduled("job", at_least=0, at_most=60, timeout=0, socket=tmp_path / "none")(pytest.fail)()
+        raftlock.scheduled(lambda: "job", at_least=0, at_most=60, timeout=0, socket=tmp_path / "none")(
+            pytest.fail
+        )()
     assert not sessions_at(tmp_path)

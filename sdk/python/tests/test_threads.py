@@ -46,7 +46,7 @@ def gate(monkeypatch: pytest.MonkeyPatch) -> Iterator[Gate]:
 
 @pytest.mark.usefixtures("patient")
 def test_nothing_uses_the_default_executor(agent: Agent, tmp_path: Path) -> None:
-    scheduled = raftlock.scheduled("threads/job", at_least=0, at_most=60, socket=agent.socket)
+    scheduled = raftlock.scheduled(lambda *_: "threads/job", at_least=0, at_most=60, socket=agent.socket)
 
     @scheduled
     async def divide(by: int) -> float:

@@ -21,6 +21,7 @@ from raftlock._clock import SECOND
 from raftlock._core.ttls import TTL_MAX
 from raftlock._deferred import _layers, is_async, is_deferred, is_instance, may_defer
 from raftlock._errors import HeldError, LostError, RaftLockError
+from raftlock._job_name import JobName
 from raftlock._lock import Lock
 from raftlock._log import log
 from raftlock._results import Result
@@ -50,7 +51,7 @@ class _Decorator(Protocol):
 
 
 def scheduled(
-    name: str,
+    name: str | Callable[..., str],
     *,
     at_least: float | timedelta,
     at_most: float | timedelta,
@@ -87,7 +88,10 @@ def scheduled(
     provided that the other decorators use functools.wraps. Only an async function takes the lock
     without blocking the event loop. A job cannot be a contextlib.contextmanager: that raises TypeError.
 
-    name: the name of a lock. The job holds it while it runs.
+    name: the name of a lock. The job holds it while it runs. A job with named parameters, besides self
+    or cls, needs a function instead, which gets the arguments of each call and returns the name.
+    Otherwise the decorator raises TypeError. `lambda shop: f"sync/{shop}"` gives each shop its own
+    lock, and `lambda *args, **kwargs: "sync"` gives all calls the same one.
 
     at_least: in seconds, or a timedelta; a year at most. The lock stays taken for this long after the
     job has begun, even if the job takes only a second, so that a host that is late skips the job. To
@@ -114,7 +118,8 @@ def scheduled(
     generator stops at its next yield, and a plain function runs to its end. If such a second run would
     do harm, send current_lock().token with each write.
     """
-    check_name(name)
+    if not callable(name):
+        check_name(name)
     check_flags(release_on_error=release_on_error)
     minimum_seconds("at_least", at_least)
     if timeout is ...:
@@ -131,17 +136,19 @@ def scheduled(
                 f"scheduled: the job {name!r} is a scheduler's task, which workers would run without the"
                 " lock; put @raftlock.scheduled below the task's decorator"
             )
+        names = JobName(name, job)
         skipped = _NoWork(SKIPPED) if may_defer(job) else SKIPPED
 
         @functools.wraps(job)
         def call(*args: Any, **kwargs: Any) -> Any:
+            lock = names.of(args, kwargs)
             with contextlib.ExitStack() as unless_granted:
                 client = unless_granted.enter_context(Client(socket, ttl=ttl))
                 _release_after_outage(client)
                 try:
-                    held = client.try_lock(name, hold_at_least=at_least, hold_at_most=at_most, timeout=limit)
+                    held = client.try_lock(lock, hold_at_least=at_least, hold_at_most=at_most, timeout=limit)
                 except HeldError as err:
-                    log.info("job %r is skipped: %s", name, err)
+                    names.log_skip(lock, err, args, kwargs)
                     return skipped
                 run = _Run(client, held, release_on_error)
                 unless_granted.pop_all()
@@ -156,15 +163,16 @@ def scheduled(
 
         @functools.wraps(job)
         async def call_async(*args: Any, **kwargs: Any) -> Any:
+            lock = names.of(args, kwargs)
             async with contextlib.AsyncExitStack() as unless_granted:
                 client = await unless_granted.enter_async_context(AsyncClient(socket, ttl=ttl))
                 _release_after_outage(client._client)
                 try:
                     held = await client.try_lock(
-                        name, hold_at_least=at_least, hold_at_most=at_most, timeout=limit
+                        lock, hold_at_least=at_least, hold_at_most=at_most, timeout=limit
                     )
                 except HeldError as err:
-                    log.info("job %r is skipped: %s", name, err)
+                    names.log_skip(lock, err, args, kwargs)
                     return SKIPPED
                 run = _Run(client._client, held._lock, release_on_error)
                 unless_granted.pop_all()
