@@ -71,7 +71,7 @@ func (f *flags) register(s *pflag.FlagSet) {
 	s.StringVar(&o.TenantPort.Listen, "tenants-listen", "", "host:port for tenants' sidecars (default: port 7953 of --bind)")
 	s.StringVar(&o.TenantPort.Cert, "tenants-cert", "", "PEM certificate of the tenants' port, reloaded on change")
 	s.StringVar(&o.TenantPort.Key, "tenants-key", "", "PEM private key of --tenants-cert")
-	s.Var(&list{to: &o.TenantPort.FormerClusters}, "tenants-former-clusters", "after a restore on new hosts: ids of the lost clusters, whose tenants' sidecars may join this one")
+	s.Var(&list{to: &o.TenantPort.FormerClusters}, "tenants-former-clusters", "after a restore: ids of lost clusters that the backup does not cover, whose tenants' sidecars may join this one")
 	s.StringVar(&o.TenantPort.Audience, "tenants-audience", "", "in Kubernetes: accept ServiceAccount tokens with this audience")
 	s.StringVar(&o.PolicyFile, "policy-file", o.PolicyFile, "YAML access policy, reloaded on change (default: socket users may take and read all locks)")
 	s.StringVar(&o.HTTP, "http", o.HTTP, "loopback host:port for the web page, JSON API, /metrics, /healthz, /readyz and /startupz")
