@@ -3,8 +3,8 @@ package agent
 import (
 	"context"
 
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // network sends what is for this agent's own address to the agent itself, and the rest to the others.

@@ -3,8 +3,8 @@ package agent
 import (
 	"context"
 
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // tellingNetwork adds to each question what this agent knows of the clusters that were recovered from its own, and takes

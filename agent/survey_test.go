@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/api/finding"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 func TestDiskObstacle(t *testing.T) {

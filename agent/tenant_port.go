@@ -5,9 +5,9 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/login"
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/agent/local/audit"
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // TenantPort is what an agent needs to serve tenants' sidecars.

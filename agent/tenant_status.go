@@ -6,9 +6,9 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/guard"
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/agent/local/audit"
 	"github.com/raftlock/raftlock/agent/local/plain"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // ownMembers answers a Members question.

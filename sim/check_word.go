@@ -5,8 +5,8 @@ import (
 	"maps"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/lease"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/lease"
 )
 
 // wordCheck checks that what an agent tells an application about its deadlines is true at

@@ -5,9 +5,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // proposing is a link on which one command arrives, again and again.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/lease"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/lease"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/agent/link"
 )
 
 // The errors of simulated networks and disks. Compare with errors.Is.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 func TestLinkIsFIFO(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/agent/link"
 )
 
 // parcel is one datagram in flight. from and to can be the same host.

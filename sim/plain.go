@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/lease"
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/lease"
 )
 
 func number(n uint64) string { return strconv.FormatUint(n, 10) }

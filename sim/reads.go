@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // Get reads a lock through m's agent, and shows the answer to the checkers.

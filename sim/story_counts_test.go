@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/api/health"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // These stories are about the rule for whether a voter counts.

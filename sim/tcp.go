@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/agent/link"
 )
 
 // This file simulates TCP connections with TLS, for ClusterConfig.TCP. A new connection costs one round

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftlock/raftlock/agent"
+	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/consensus/hraft"
-	"github.com/raftlock/raftlock/link"
 )
 
 // newAgent makes the agent of one incarnation of the host. With ClusterConfig.TCP it gets the

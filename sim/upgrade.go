@@ -3,8 +3,8 @@ package sim
 import (
 	"context"
 
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // Upgrade restarts the member's agent with the newest program.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // This file has the ways in which the clusters of schedules differ from each other.

@@ -15,9 +15,9 @@ import (
 
 	"github.com/raftlock/raftlock/agent"
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/consensus/hraft"
-	"github.com/raftlock/raftlock/link"
 )
 
 // TestOnTheWire runs agents with the transport that they have between hosts in production:

@@ -6,13 +6,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/agent/local/service"
+	"github.com/raftlock/raftlock/agent/trust"
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
 	"github.com/raftlock/raftlock/internal/mtu"
-	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/telemetry/key"
-	"github.com/raftlock/raftlock/trust"
 )
 
 // openTrust loads the keys and certificates.

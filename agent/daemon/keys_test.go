@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/daemon/options"
+	"github.com/raftlock/raftlock/agent/trust"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
-	"github.com/raftlock/raftlock/trust"
 )
 
 // newKey returns a line for a key file.

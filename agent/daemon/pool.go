@@ -7,10 +7,10 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/daemon/options"
 	"github.com/raftlock/raftlock/agent/local/service"
+	"github.com/raftlock/raftlock/agent/trust"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/gossip"
 	"github.com/raftlock/raftlock/internal/undecided"
-	"github.com/raftlock/raftlock/trust"
 )
 
 func (d *Daemon) newPool(address string, incarnation uint64, handshakes *undecided.Gate) (*gossip.Pool, error) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/agent/link"
 )
 
 // raftStopGrace is how long a stopping agent waits for Raft's unanswered messages. The library would wait

@@ -14,11 +14,11 @@ import (
 	"github.com/raftlock/raftlock/agent"
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
 	"github.com/raftlock/raftlock/agent/daemon/options"
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/trust"
 	"github.com/raftlock/raftlock/internal/mtu"
 	"github.com/raftlock/raftlock/internal/undecided"
-	"github.com/raftlock/raftlock/link"
 	"github.com/raftlock/raftlock/telemetry/key"
-	"github.com/raftlock/raftlock/trust"
 	"github.com/raftlock/raftlock/uds"
 )
 

@@ -16,9 +16,9 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
 	"github.com/raftlock/raftlock/agent/daemon/options"
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
-	"github.com/raftlock/raftlock/trust"
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
+	"github.com/raftlock/raftlock/agent/trust"
 )
 
 // withTenantPort returns the options of a lone server that accepts the token "token", and its pin.

@@ -9,12 +9,12 @@ import (
 	"strings"
 
 	"github.com/raftlock/raftlock/agent/daemon/address"
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/agent/local/route"
 	"github.com/raftlock/raftlock/agent/local/service"
 	"github.com/raftlock/raftlock/agent/local/tenant"
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
-	"github.com/raftlock/raftlock/trust"
+	"github.com/raftlock/raftlock/agent/trust"
 )
 
 // openTenant is openAgent for options.RoleTenant.

@@ -5,8 +5,8 @@ import (
 	"net"
 	"sync"
 
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // Network is a link.Network that can hold back the frames between the agent and its leader, as TCP

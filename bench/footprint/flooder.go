@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
+	"github.com/raftlock/raftlock/agent/trust"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
-	"github.com/raftlock/raftlock/trust"
 )
 
 const (

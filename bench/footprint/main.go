@@ -34,7 +34,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/raftlock/raftlock/trust"
+	"github.com/raftlock/raftlock/agent/trust"
 )
 
 type bench struct {

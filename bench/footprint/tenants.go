@@ -13,7 +13,7 @@ import (
 	"path/filepath"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
-	"github.com/raftlock/raftlock/trust"
+	"github.com/raftlock/raftlock/agent/trust"
 )
 
 // quietTenant is the tenant of the real sidecars. Each flood has a tenant with the flood's name. A

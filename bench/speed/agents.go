@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/raftlock/raftlock/trust"
+	"github.com/raftlock/raftlock/agent/trust"
 )
 
 // applicationsVariable is an environment variable. If it is set, the program is the driver for agents.

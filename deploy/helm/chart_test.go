@@ -17,8 +17,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/raftlock/raftlock/agent/trust"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
-	"github.com/raftlock/raftlock/trust"
 )
 
 const everything = "--set=podMonitor.enabled=true,alerts.enabled=true,nodeAgents.enabled=true,zones.required=true," +

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// slotsMax bounds the memory of handshakes, together with the limits in trust/unproved.go.
+	// slotsMax bounds the memory of handshakes, together with the limits in agent/trust/unproved.go.
 	slotsMax = 1024
 	// turnsMax is how many handshakes may compute their first answer at a time. Without this limit, a crowd
 	// would be ahead of Raft's heartbeats in the scheduler's queue.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/lease"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/lease"
 )
 
 // The promise is checked on the deadlines themselves, so it takes no rival and no expiry to break it.

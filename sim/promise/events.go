@@ -5,9 +5,9 @@ package promise
 import (
 	"slices"
 
+	"github.com/raftlock/raftlock/agent/link"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link"
 )
 
 // An event is something that the search can make happen.

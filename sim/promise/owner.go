@@ -5,10 +5,10 @@ package promise
 import (
 	"time"
 
+	"github.com/raftlock/raftlock/agent/lease"
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/lease"
 )
 
 // owner is an application that uses the first lock without a session. It makes one call at a time.

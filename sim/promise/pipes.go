@@ -2,7 +2,7 @@
 
 package promise
 
-import "github.com/raftlock/raftlock/link"
+import "github.com/raftlock/raftlock/agent/link"
 
 // A pipe is a queue, or a goroutine that waits for its turn. Of those that have work and are not
 // delayed, the first takes a step. So answers travel before the next request does.

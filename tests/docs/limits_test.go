@@ -73,11 +73,11 @@ func TestLimitsPageIsTheCode(t *testing.T) {
 		"file that `raftlock tenant hash`":                                   size("cmd/internal/cli/tenant.go", "tenantFileBytesMax"),
 		"path of a socket":                                                   count("uds/os_native.go", "pathBytesMax") + " bytes",
 		"handshakes at the peer and gossip ports":                            count("internal/undecided/gate.go", "slotsMax") + ", or a quarter",
-		"handshakes that are sending a certificate":                          count("trust/unproved.go", "largeProofsMax"),
+		"handshakes that are sending a certificate":                          count("agent/trust/unproved.go", "largeProofsMax"),
 		"logins at the tenants":                                              count("internal/undecided/gate.go", "loginsMax") + ", or a quarter",
 	}
 	_, limits, _ := strings.Cut(read(t, limitsPage), "\n## Locks\n") // the table above that has measurements
-	_, handshakes, _ := strings.Cut(read(t, "link/README.md"), "\n## Limits on handshakes\n")
+	_, handshakes, _ := strings.Cut(read(t, "agent/link/README.md"), "\n## Limits on handshakes\n")
 	page := append(rows(limits), rows(handshakes)...)
 	for name, number := range want {
 		found, whole := false, regexp.MustCompile(`^`+regexp.QuoteMeta(number)+`[,.:;]?( |$)`)

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/trust"
 	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
-	"github.com/raftlock/raftlock/trust"
 )
 
 // While silent connections keep arriving at a port, real ones get through at their first dial, and the voter warns.

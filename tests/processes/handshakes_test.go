@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/raftlock/raftlock/agent/trust"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
-	"github.com/raftlock/raftlock/trust"
 )
 
 // handshakeCrowd is how many connections come to a port at once.

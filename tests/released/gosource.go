@@ -1,6 +1,7 @@
 package released
 
 import (
+	"cmp"
 	"fmt"
 	"go/ast"
 	"go/importer"
@@ -138,10 +139,10 @@ func nameless(t types.Type) types.Type {
 // code.
 func messages(root string) ([]offer, error) {
 	var all []offer
-	for _, pattern := range []string{"api/raftlock/v1/*.pb.go", "fsm/command/*.pb.go", "link/linkpb/*.pb.go"} {
+	for _, pattern := range []string{"api/raftlock/v1/*.pb.go", "fsm/command/*.pb.go", "agent/link/linkpb/*.pb.go"} {
 		files, err := filepath.Glob(filepath.Join(root, pattern))
-		if err != nil {
-			return nil, err
+		if err != nil || len(files) == 0 {
+			return nil, cmp.Or(err, fmt.Errorf("no file matches %s", pattern))
 		}
 		for _, path := range files {
 			if strings.HasSuffix(path, "_grpc.pb.go") {

@@ -8,7 +8,7 @@ import (
 
 // pure lists the packages that only compute: they have no clock, no goroutine and no
 // I/O.
-var pure = []string{"fsm/...", "lease/...", "agent/local/policy", "internal/names"}
+var pure = []string{"fsm/...", "agent/lease/...", "agent/local/policy", "internal/names"}
 
 // The core gets its clock from its caller (design section 5). This way each host of a
 // simulated cluster can have its own clock.

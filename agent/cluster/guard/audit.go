@@ -3,10 +3,10 @@ package guard
 import (
 	"strings"
 
+	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/internal/names"
-	"github.com/raftlock/raftlock/link"
 )
 
 // Event is something that a tenant did. A tenant can falsify its sidecar's audit log, but not these.

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
-	"github.com/raftlock/raftlock/link"
+	"github.com/raftlock/raftlock/agent/link"
 )
 
 const (

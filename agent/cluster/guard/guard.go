@@ -22,10 +22,10 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/agent/local/watch"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // Config is what a Guard needs of its leader. All fields are required, except Tenants and Audit.

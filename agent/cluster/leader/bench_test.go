@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm"
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // BenchmarkForwarders measures what heartbeats and links cost a leader. Each of n agents has

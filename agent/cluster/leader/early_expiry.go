@@ -1,8 +1,8 @@
 package leader
 
 import (
+	"github.com/raftlock/raftlock/agent/lease"
 	"github.com/raftlock/raftlock/fsm"
-	"github.com/raftlock/raftlock/lease"
 )
 
 // EndLease treats a session's lease as over, so that the caller may propose its expiry. Danger: the

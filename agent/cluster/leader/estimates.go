@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // holdTimes tracks how long locks were held recently, to estimate waiting times. It reads the

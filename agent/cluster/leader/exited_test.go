@@ -3,9 +3,9 @@ package leader
 import (
 	"testing"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // An agent of an older version must never find the new kind in the log.

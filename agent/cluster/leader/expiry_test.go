@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/lease"
+	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/lease"
-	"github.com/raftlock/raftlock/link"
 )
 
 // said is the last line that was logged.

@@ -4,9 +4,9 @@ import (
 	"bytes"
 
 	"github.com/raftlock/raftlock/agent/cluster/query"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // nameHolder adds to the answer f who blocks an acquire, for the agent's log and trace. It reads the state

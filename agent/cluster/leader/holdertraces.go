@@ -1,9 +1,9 @@
 package leader
 
 import (
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // tracesMax limits the remembered traces of holders, and separately those of waiters.

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // tracedAs returns a proposal that belongs to the trace with this name.

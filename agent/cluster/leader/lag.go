@@ -3,7 +3,7 @@ package leader
 import (
 	"time"
 
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // Lag is measured in time, because a number of entries says little: a thousand are a moment's work in

@@ -3,8 +3,8 @@ package leader
 import (
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // A new leader adopts the minimum times of its predecessors page by page, while it already serves: a

@@ -3,11 +3,11 @@ package leader
 import (
 	"time"
 
+	"github.com/raftlock/raftlock/agent/lease"
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/lease"
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // Event handles one effect of an applied command: it updates the leases and notifies the

@@ -6,10 +6,10 @@ package leader
 import (
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // identified returns the command of a proposal at a cluster version. A plain acquire gets its id, a try also its name,

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 func permitTerms(permits uint32) *command.Terms {

@@ -2,9 +2,9 @@ package leader
 
 import (
 	"github.com/raftlock/raftlock/agent/cluster/query"
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus"
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // readsMax limits the reads that one link may have in flight. Reads that serve releases and

@@ -1,9 +1,9 @@
 package leader
 
 import (
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // noteRelease keeps the proposal of a plain release until admitRelease needs it.

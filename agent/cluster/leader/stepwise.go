@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/lease"
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/lease"
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // Stepwise runs a Leader one step at a time, for sim/promise. Its caller plays the confirm rounds.

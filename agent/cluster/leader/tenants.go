@@ -5,8 +5,8 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/guard"
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // ServeTenant serves the link of a tenant's sidecar until it ends, or refuses it. It completes w, and

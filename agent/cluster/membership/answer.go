@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // Answer handles a bootstrap request from the peer port, at any time in the agent's life. Any

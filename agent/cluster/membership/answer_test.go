@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // memory is a Store and a View in memory. As an Asker it never gets an answer.

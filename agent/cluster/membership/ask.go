@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // errOtherServer means that an unexpected server answered. Either the peer's data

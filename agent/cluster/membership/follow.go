@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/api/finding"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // joinExisting joins the cluster in the view, after one of its members has confirmed that

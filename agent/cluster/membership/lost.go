@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/api/finding"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // leaderlessMin is how long a cluster must be leaderless before a new agent considers it lost.

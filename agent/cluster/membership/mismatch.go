@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/api/finding"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // settingsHints names the mistakes in --initial and --expect that gossip shows.

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // Answer reads from a replica. The read is linearizable, unless q asks for a stale one. Only

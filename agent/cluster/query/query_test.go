@@ -3,7 +3,7 @@ package query
 import (
 	"testing"
 
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 func TestPageSize(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 const (

@@ -14,10 +14,10 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/fsm"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

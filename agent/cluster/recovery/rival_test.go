@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/api/finding"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // neighbours are agents of other clusters. Each answers that it reaches a leader, unless its name is "leaderless".

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 const drill = "old-1-aa"

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/internal/sleep"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // AskTerm implements consensus.Asker. It asks a voter's agent for its current term. The leader uses the answers to

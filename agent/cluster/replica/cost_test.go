@@ -13,10 +13,10 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/consensus/hraft/rafttest"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // idleLink is a link on which the agent says nothing.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"testing"
 
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus"
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // answersLogStatus is a network where a voter answers whether its log is verified.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/raftlock/raftlock/agent/cluster/succession"
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // Order carries out an administrator's request, if this server leads. All but a transfer go to the

@@ -10,10 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/internal/sleep"
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // inTerms is a network in which each address answers as the server of that name, in its own term.

@@ -1,7 +1,7 @@
 package replica
 
 import (
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry"
 )
 

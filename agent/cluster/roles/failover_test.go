@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/leader"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/api/finding"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 func TestSlowFailoverNamesTheMembersWithLongTimeouts(t *testing.T) {

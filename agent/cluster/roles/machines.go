@@ -3,8 +3,8 @@ package roles
 import (
 	"strings"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/api/finding"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // machineWarnings names the machines whose loss would stop the cluster. It only warns, because a machine

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/agent/cluster/leader"
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // fleet returns the result of a check with one voter, "0", and so many agents in all.

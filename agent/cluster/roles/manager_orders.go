@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // Order accepts an administrator's request and returns at once. Run carries it out later, unless

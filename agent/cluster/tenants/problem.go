@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/api/finding"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // A Problem is a finding about tenants, in the form in which it travels. Its kind is a value of the gauge

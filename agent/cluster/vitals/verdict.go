@@ -1,7 +1,7 @@
 package vitals
 
 import (
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // Verdict says what is wrong with a member's host. The fields are those of linkpb.RaftServer.

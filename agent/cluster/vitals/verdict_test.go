@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // The judged voter's disk takes each of the times in turn, in milliseconds. In want, "s" is slow, "w" is

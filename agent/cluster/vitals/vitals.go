@@ -19,9 +19,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/internal/chore"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus/hraft"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 func TestMeter(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/internal/mtu"
-	"github.com/raftlock/raftlock/link"
 )
 
 // freshAnswerWait is how long a lookup may hold up the logins that could use an earlier answer.

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 
 	"github.com/raftlock/raftlock/agent/daemon/address"
+	"github.com/raftlock/raftlock/agent/trust"
 	"github.com/raftlock/raftlock/internal/typed"
-	"github.com/raftlock/raftlock/trust"
 )
 
 // Trust returns the options for authenticating other agents.

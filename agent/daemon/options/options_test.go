@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/trust"
 	"github.com/raftlock/raftlock/internal/typed"
-	"github.com/raftlock/raftlock/trust"
 )
 
 func TestOptionsTellAllThatIsWrong(t *testing.T) {

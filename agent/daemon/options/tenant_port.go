@@ -14,8 +14,8 @@ import (
 	"strings"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/agent/trust"
 	"github.com/raftlock/raftlock/internal/typed"
-	"github.com/raftlock/raftlock/trust"
 )
 
 // TenantPort configures the port for tenants' sidecars.

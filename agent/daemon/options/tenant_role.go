@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/raftlock/raftlock/agent/trust"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/internal/typed"
-	"github.com/raftlock/raftlock/trust"
 )
 
 const (

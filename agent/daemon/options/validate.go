@@ -16,9 +16,9 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/daemon/address"
 	"github.com/raftlock/raftlock/agent/daemon/policyfile"
+	"github.com/raftlock/raftlock/agent/trust"
 	"github.com/raftlock/raftlock/gossip"
 	"github.com/raftlock/raftlock/internal/typed"
-	"github.com/raftlock/raftlock/trust"
 	"github.com/raftlock/raftlock/uds"
 )
 

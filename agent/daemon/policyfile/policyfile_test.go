@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/policy"
+	"github.com/raftlock/raftlock/agent/trust"
 	"github.com/raftlock/raftlock/internal/filewatch"
-	"github.com/raftlock/raftlock/trust"
 )
 
 // The file is followed while the agent runs. A wrong edit changes nothing, and the log says

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link/linkpb"
 	"github.com/raftlock/raftlock/telemetry/measure"
 	"github.com/raftlock/raftlock/telemetry/tracing"
 )

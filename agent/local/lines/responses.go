@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/lease"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
-	"github.com/raftlock/raftlock/lease"
 )
 
 // The client is sent a new deadline only after it has advanced by TTL/stepFraction. The Host

@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/lease"
 	"github.com/raftlock/raftlock/agent/local/audit"
 	"github.com/raftlock/raftlock/agent/local/translate"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/lease"
 	"github.com/raftlock/raftlock/telemetry/measure"
 )
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/internal/shortage"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // A poll must not wait long for an agent, because a dead one would delay each failover. But behind a full

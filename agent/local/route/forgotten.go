@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/internal/sleep"
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // A NAT or a firewall can forget the link's connection and tell neither end. A slow leader is silent

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // withTTL are sessions of which only the shortest TTL matters.

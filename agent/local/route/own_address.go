@@ -3,7 +3,7 @@ package route
 import (
 	"context"
 
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // IsOwn reports whether an address leads to this agent. Its own address does, unless an agent with

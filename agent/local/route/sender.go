@@ -4,9 +4,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	"github.com/raftlock/raftlock/internal/sleep"
-	"github.com/raftlock/raftlock/link"
 )
 
 // sender implements uplink.Sender for one link. It puts frames into the link's outbox, and tracks

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/api/finding"
-	"github.com/raftlock/raftlock/link"
 )
 
 const (

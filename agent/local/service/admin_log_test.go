@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/agent/local/audit"
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link"
 )
 
 // TestAdministratorsChangesAreLogged in tests/processes checks the lines themselves.

@@ -8,10 +8,10 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/agent/local/session"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // An agent can be stopped if its vote has moved. If nobody can take the vote, it can be

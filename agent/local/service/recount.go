@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/agent/local/policy"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/internal/names"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // This file corrects the counts of the policy's quotas with what the leader knows.

@@ -3,8 +3,8 @@ package service
 import (
 	"google.golang.org/grpc"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // SaveSnapshot streams a backup. Unless q.Stale is set, the backup includes every change

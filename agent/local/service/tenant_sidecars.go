@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // ListTenantSidecars lists the sidecars of a tenant that are connected to the leader.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // TransferLeader makes another voter the leader, and waits until this agent is connected to it.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/api/finding"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 var errNoPeerPort = errors.New("a tenant's sidecar cannot ask other agents")

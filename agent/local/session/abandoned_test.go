@@ -4,10 +4,10 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // endings are the ways in which an application ends its session.

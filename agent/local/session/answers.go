@@ -3,9 +3,9 @@ package session
 import (
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // proposalAnswered handles the answer to one proposal of the current link.

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 const (

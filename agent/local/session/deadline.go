@@ -24,7 +24,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/raftlock/raftlock/lease"
+	"github.com/raftlock/raftlock/agent/lease"
 )
 
 // aheadFraction: a grant is reported only if more than TTL/aheadFraction is left before the deadline.

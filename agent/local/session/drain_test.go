@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // An agent that is being drained takes nothing new from those who hold no lock. What exists goes on: a session is

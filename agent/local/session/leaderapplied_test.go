@@ -3,8 +3,8 @@ package session
 import (
 	"testing"
 
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // This host's Raft server starts again while the link goes on. What the leader said before

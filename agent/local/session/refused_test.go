@@ -3,9 +3,9 @@ package session
 import (
 	"testing"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // Both a resume and the application's list make the agent resend what is unanswered. If an upgrade

@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // told returns the deadline in the answer to an acquire.

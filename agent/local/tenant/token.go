@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/sleep"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // tokenReadEvery is how soon the operator sees that a team has replaced its login token.

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // useTimeout keeps a silent leader from failing a scrape.

@@ -4,9 +4,9 @@ import (
 	"iter"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/internal/backlog"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // Pacer decides when one part's acquires are sent (design section 7). It owns the window, and the backlog of

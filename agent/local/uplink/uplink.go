@@ -16,8 +16,8 @@ import (
 	"maps"
 	"sync/atomic"
 
-	"github.com/raftlock/raftlock/link"
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // Sender queues frames for the leader; agent/local/route/sender.go implements it. Send never blocks. If

@@ -1,6 +1,6 @@
 package watch
 
-import "github.com/raftlock/raftlock/link/linkpb"
+import "github.com/raftlock/raftlock/agent/link/linkpb"
 
 // history returns a page of the changes up to p, newest first. A reader that began with the oldest
 // change would lose the race against a busy cluster, which discards that change first.

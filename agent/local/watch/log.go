@@ -5,7 +5,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // Position identifies a change: the index of its Raft log entry, and its number within that entry,

@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/internal/sleep"
-	"github.com/raftlock/raftlock/link/linkpb"
 )
 
 // host is a hub, its leader, and every lock that has changed there: entry i+1 has changed locks[i].

@@ -3,7 +3,7 @@ package watch
 import (
 	"context"
 
-	"github.com/raftlock/raftlock/link/linkpb"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 )
 
 // Reader reads the changes for one watcher. It must not be used concurrently.

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
+	"github.com/raftlock/raftlock/agent/trust"
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/trust"
 )
 
 func TestTenantTokenAndCert(t *testing.T) {

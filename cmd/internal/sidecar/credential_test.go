@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlock/raftlock/trust"
+	"github.com/raftlock/raftlock/agent/trust"
 )
 
 // keyIn writes a key file into a directory.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlock/raftlock/agent/trust"
 	"github.com/raftlock/raftlock/internal/typed"
-	"github.com/raftlock/raftlock/trust"
 )
 
 // newKey returns the commands for the file that --key-file names.
