@@ -6,7 +6,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/route"
 	"github.com/raftlock/raftlock/api/finding"
-	"github.com/raftlock/raftlock/telemetry"
+	"github.com/raftlock/raftlock/internal/telemetry"
 )
 
 // RelaysTo reports whether this agent relays other agents' connections to an address. That can only be

@@ -8,7 +8,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/api/health"
-	"github.com/raftlock/raftlock/telemetry"
+	"github.com/raftlock/raftlock/internal/telemetry"
 )
 
 // censusAge is how long the count of sessions and holds is cached between scrapes. Counting locks

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftlock/raftlock/telemetry"
-	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
 )
 
 // An interface that holds a nil *Instruments is not nil itself. It must still work,

@@ -5,7 +5,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/api/finding"
-	"github.com/raftlock/raftlock/telemetry"
+	"github.com/raftlock/raftlock/internal/telemetry"
 )
 
 // startup remembers whether this agent has been ready since its start.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 // ErrEntriesLost is passed to Fatal if the leader's log conflicts with entries that this server has

@@ -10,7 +10,7 @@ import (
 
 	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/internal/storage"
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 // closeTimeout is the longest time that Close waits.

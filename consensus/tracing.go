@@ -9,7 +9,7 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/raftlock/raftlock/telemetry/tracing"
+	"github.com/raftlock/raftlock/internal/telemetry/tracing"
 )
 
 // entryTimes records when one of this node's own log entries was stored and applied.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 const (

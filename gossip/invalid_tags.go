@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/serf/serf"
 
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 // unreadableMax limits the set of nodes already logged for invalid tags. When it is full, it is

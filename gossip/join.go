@@ -16,7 +16,7 @@ import (
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/shortage"
 	"github.com/raftlock/raftlock/internal/sleep"
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 const (

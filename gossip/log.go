@@ -6,7 +6,7 @@ import (
 	"log"
 	"log/slog"
 
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 // lineBytesMax limits a log line of Serf, because the line may quote what an unknown node

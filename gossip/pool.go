@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/serf/serf"
 
 	"github.com/raftlock/raftlock/internal/sleep"
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 var (

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/raftlock/raftlock/internal/mtu"
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 // memberlist's NetTransport is not used, because it allocates 64 KiB for each packet. That would be

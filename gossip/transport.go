@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/raftlock/raftlock/internal/mtu"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 	"github.com/raftlock/raftlock/internal/undecided"
-	"github.com/raftlock/raftlock/telemetry/key"
 )
 
 const (

@@ -18,9 +18,9 @@ import (
 	"github.com/raftlock/raftlock/agent/local/session"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/telemetry"
+	"github.com/raftlock/raftlock/internal/telemetry/tracing"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/telemetry"
-	"github.com/raftlock/raftlock/telemetry/tracing"
 )
 
 // thinHost is a forwarder of which thousands fit into a simulation. It has the program's router, gRPC client and

@@ -35,9 +35,9 @@ import (
 	"github.com/raftlock/raftlock/gossip"
 	"github.com/raftlock/raftlock/internal/mtu"
 	"github.com/raftlock/raftlock/internal/storage"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/internal/undecided"
-	"github.com/raftlock/raftlock/telemetry/key"
 	"github.com/raftlock/raftlock/uds"
 	"github.com/raftlock/raftlock/uds/httpapi"
 )

@@ -14,8 +14,8 @@ import (
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 	"github.com/raftlock/raftlock/internal/undecided"
-	"github.com/raftlock/raftlock/telemetry/key"
 	"github.com/raftlock/raftlock/uds"
 	"github.com/raftlock/raftlock/uds/httpapi"
 	"github.com/raftlock/raftlock/uds/limit"

@@ -12,8 +12,8 @@ import (
 
 	"github.com/raftlock/raftlock/agent/daemon/options"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/telemetry"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/telemetry"
 )
 
 // startWithPatterns is start, with new metrics as in a new process.

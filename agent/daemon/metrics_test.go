@@ -18,8 +18,8 @@ import (
 
 	"github.com/raftlock/raftlock/agent/daemon/options"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/telemetry"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/telemetry"
 )
 
 // numbers has the values of a scrape. The keys are names with labels, as in the text.

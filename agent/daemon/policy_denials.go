@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/policy"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 	"github.com/raftlock/raftlock/internal/throttle"
-	"github.com/raftlock/raftlock/telemetry/key"
 	"github.com/raftlock/raftlock/uds"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/policy"
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 	"github.com/raftlock/raftlock/uds"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/raftlock/raftlock/agent/daemon/datadir"
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 const (

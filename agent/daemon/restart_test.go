@@ -20,8 +20,8 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
 	"github.com/raftlock/raftlock/agent/daemon/options"
+	"github.com/raftlock/raftlock/internal/telemetry"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
-	"github.com/raftlock/raftlock/telemetry"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/agent/trust"
 	"github.com/raftlock/raftlock/internal/mtu"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 	"github.com/raftlock/raftlock/internal/undecided"
-	"github.com/raftlock/raftlock/telemetry/key"
 	"github.com/raftlock/raftlock/uds"
 )
 

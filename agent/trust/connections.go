@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 const (

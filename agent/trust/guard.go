@@ -12,10 +12,10 @@ import (
 	"sync"
 
 	"github.com/raftlock/raftlock/internal/filewatch"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 	"github.com/raftlock/raftlock/internal/throttle"
 	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/internal/undecided"
-	"github.com/raftlock/raftlock/telemetry/key"
 )
 
 // Config says which agents are accepted. The comments name the flags of raftlock-sidecar.

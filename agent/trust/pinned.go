@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 
 	"github.com/raftlock/raftlock/internal/filewatch"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 	"github.com/raftlock/raftlock/internal/typed"
-	"github.com/raftlock/raftlock/telemetry/key"
 )
 
 // ErrWrongServer means that a server's certificate matches none of the pins.

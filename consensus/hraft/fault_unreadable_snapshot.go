@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 // The fault (no upstream issue): a follower that needs a snapshot never catches up.

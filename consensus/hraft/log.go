@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 	"github.com/raftlock/raftlock/internal/throttle"
-	"github.com/raftlock/raftlock/telemetry/key"
 )
 
 // logger passes the log lines of raft and its transport on to slog. The slog handler

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 // The keys under which raft keeps these values in its stable store.

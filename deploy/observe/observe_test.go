@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/otlptranslator"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/raftlock/raftlock/telemetry"
+	"github.com/raftlock/raftlock/internal/telemetry"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 const (

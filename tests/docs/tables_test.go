@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/api/reasons"
-	"github.com/raftlock/raftlock/telemetry"
+	"github.com/raftlock/raftlock/internal/telemetry"
 )
 
 // rows returns the cells of all tables of a page, without the heads and the lines below
@@ -219,7 +219,7 @@ func TestLinesOfTheLogExist(t *testing.T) {
 func sources(t *testing.T) string {
 	t.Helper()
 	var all strings.Builder
-	for _, dir := range []string{"agent", "api/finding", "consensus", "gossip", "uds", "telemetry", "cmd/internal/sidecar"} {
+	for _, dir := range []string{"agent", "api/finding", "consensus", "gossip", "uds", "internal/telemetry", "cmd/internal/sidecar"} {
 		err := filepath.WalkDir(filepath.Join(root, dir), func(path string, entry os.DirEntry, err error) error {
 			if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
 				text, _ := os.ReadFile(path) // another test may have removed the file
@@ -291,7 +291,7 @@ func TestMetricsExist(t *testing.T) {
 
 // docs/tracing.md has every span and every attribute that agents make.
 func TestTracingPageIsTheCode(t *testing.T) {
-	page, names := read(t, "docs/tracing.md"), read(t, "telemetry/tracing/names.go")
+	page, names := read(t, "docs/tracing.md"), read(t, "internal/telemetry/tracing/names.go")
 	wanted := make(map[string]bool)
 	_, spans, _ := strings.Cut(names, "// Names of spans.")
 	spans, _, _ = strings.Cut(spans, "// Keys of attributes")
@@ -299,7 +299,7 @@ func TestTracingPageIsTheCode(t *testing.T) {
 		wanted[m[1]] = true
 	}
 	keys := make(map[string]string)
-	for _, m := range regexp.MustCompile(`Span(\w+)\s+= SpanPrefix \+ "?(\w+)"?`).FindAllStringSubmatch(read(t, "telemetry/key/key.go"), -1) {
+	for _, m := range regexp.MustCompile(`Span(\w+)\s+= SpanPrefix \+ "?(\w+)"?`).FindAllStringSubmatch(read(t, "internal/telemetry/key/key.go"), -1) {
 		keys[m[1]] = "raftlock." + strings.ToLower(m[2])
 	}
 	keys["Prefix"] = "raftlock."

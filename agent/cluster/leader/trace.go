@@ -9,7 +9,7 @@ import (
 	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/telemetry/tracing"
+	"github.com/raftlock/raftlock/internal/telemetry/tracing"
 )
 
 // traced is a proposal whose trace is being recorded. It has the leader's own span, and

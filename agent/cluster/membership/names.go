@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 	"github.com/raftlock/raftlock/internal/throttle"
-	"github.com/raftlock/raftlock/telemetry/key"
 )
 
 const (

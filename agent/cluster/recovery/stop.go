@@ -11,7 +11,7 @@ import (
 	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus"
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 // noteAnswer stops this agent's cluster if the answer shows a leader of one that goes before it: one that has disowned it,

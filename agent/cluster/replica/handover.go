@@ -9,7 +9,7 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/succession"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/internal/sleep"
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 // retryPause is the moment that Raft needs after a failed transfer, before it accepts the next.

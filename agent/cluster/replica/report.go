@@ -2,7 +2,7 @@ package replica
 
 import (
 	"github.com/raftlock/raftlock/agent/link/linkpb"
-	"github.com/raftlock/raftlock/telemetry"
+	"github.com/raftlock/raftlock/internal/telemetry"
 )
 
 // standing is what the leaders have said about this server's lag since its start.

@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftlock/raftlock/consensus"
-	"github.com/raftlock/raftlock/telemetry"
+	"github.com/raftlock/raftlock/internal/telemetry"
 )
 
 // Role returns the role of this server, in the words that the status and the log use. If

@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftlock/raftlock/consensus"
-	"github.com/raftlock/raftlock/telemetry"
+	"github.com/raftlock/raftlock/internal/telemetry"
 )
 
 // An agent that lacks only the last few entries is not behind: they are still on

@@ -14,8 +14,8 @@ import (
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/internal/sleep"
-	"github.com/raftlock/raftlock/telemetry"
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 const (

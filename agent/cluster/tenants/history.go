@@ -7,8 +7,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 	"github.com/raftlock/raftlock/internal/yamldoc"
-	"github.com/raftlock/raftlock/telemetry/key"
 )
 
 // A tenant's first prefix says what its short lock names mean. If it changed while sidecars run, old and

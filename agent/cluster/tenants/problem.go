@@ -9,7 +9,7 @@ import (
 )
 
 // A Problem is a finding about tenants, in the form in which it travels. Its kind is a value of the gauge
-// raftlock_problem, which fires RaftLockTenantsProblem. So each kind is also listed in telemetry/table.go.
+// raftlock_problem, which fires RaftLockTenantsProblem. So each kind is also listed in internal/telemetry/table.go.
 //
 // Only a fault makes the cluster degraded. Rolling restarts wait for a healthy cluster, so what an operator may
 // have meant, and whatever a tenant can cause, must be no fault.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/filewatch"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 	"github.com/raftlock/raftlock/internal/typed"
-	"github.com/raftlock/raftlock/telemetry/key"
 )
 
 // ErrDenied is wrapped by the errors of Admit. Their text may be shown to whoever sent the token.

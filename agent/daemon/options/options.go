@@ -13,7 +13,7 @@ import (
 	"github.com/raftlock/raftlock/agent/daemon/address"
 	"github.com/raftlock/raftlock/agent/local/audit"
 	"github.com/raftlock/raftlock/gossip"
-	"github.com/raftlock/raftlock/telemetry"
+	"github.com/raftlock/raftlock/internal/telemetry"
 	"github.com/raftlock/raftlock/uds/limit"
 )
 

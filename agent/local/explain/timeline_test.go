@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/local/audit"
-	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
 )
 
 func TestAnOutageCountsAsWaitIfTheLockIsStillTakenAfterIt(t *testing.T) {

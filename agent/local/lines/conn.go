@@ -15,7 +15,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/session"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
 )
 
 const (

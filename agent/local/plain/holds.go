@@ -7,7 +7,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/audit"
 	"github.com/raftlock/raftlock/fsm"
-	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
 )
 
 // holdTable tracks the plain holds that were last acquired or renewed through this agent, for

@@ -7,7 +7,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/translate"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
 )
 
 // measureQueued records the metrics for an acquire that has entered the lock's queue.

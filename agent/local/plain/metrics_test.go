@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
 )
 
 // A wait whose time is over counts as cancelled only if it was in the lock's queue.

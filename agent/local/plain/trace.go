@@ -10,7 +10,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	"github.com/raftlock/raftlock/api/reasons"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/telemetry/tracing"
+	"github.com/raftlock/raftlock/internal/telemetry/tracing"
 )
 
 // spansBelow returns the spans of a request, as children of the caller's span.

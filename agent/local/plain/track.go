@@ -9,7 +9,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/translate"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
 )
 
 // This file enters the answers to acquires, renewals and releases into the holdTable, and reports them to the

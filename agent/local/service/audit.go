@@ -9,7 +9,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/audit"
 	"github.com/raftlock/raftlock/agent/local/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
 )
 
 // Audited returns the service for the application socket, wrapped to record refused requests in the

@@ -16,7 +16,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/policy"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
 )
 
 // Policy says who may do what with which locks. Its methods must not block.

@@ -26,8 +26,8 @@ import (
 	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/telemetry"
 	"github.com/raftlock/raftlock/internal/throttle"
-	"github.com/raftlock/raftlock/telemetry"
 )
 
 const (

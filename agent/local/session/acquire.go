@@ -15,8 +15,8 @@ import (
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/telemetry/measure"
-	"github.com/raftlock/raftlock/telemetry/tracing"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/tracing"
 )
 
 // acquire checks the drain, rate limit, validity and policy, and then sends the request to the

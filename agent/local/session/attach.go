@@ -11,7 +11,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
 )
 
 // attach creates or finds the session that the first request of a stream names. On error, the

@@ -3,7 +3,7 @@ package session
 import (
 	"cmp"
 
-	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
 )
 
 // Census says how many sessions, waits and holds an agent has now.

@@ -7,8 +7,8 @@ import (
 	"github.com/raftlock/raftlock/agent/local/policy"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/telemetry/measure"
-	"github.com/raftlock/raftlock/telemetry/tracing"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/tracing"
 )
 
 // Policy enforces access rules and quotas. It is consulted for each new open or acquire, but not

@@ -3,8 +3,8 @@ package session
 import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/telemetry/measure"
-	"github.com/raftlock/raftlock/telemetry/tracing"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/tracing"
 )
 
 // release handles the application's release of a hold.

@@ -8,8 +8,8 @@ import (
 	"github.com/raftlock/raftlock/agent/local/translate"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/telemetry/measure"
-	"github.com/raftlock/raftlock/telemetry/tracing"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/tracing"
 )
 
 // addRequest stores a new request and sends it to the leader, or handles the retry of an unfinished

@@ -8,7 +8,7 @@ import (
 	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/agent/local/route"
 	"github.com/raftlock/raftlock/agent/local/service"
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 // clusterFile has the id of the cluster that this sidecar uses. It changes only for a cluster that was

@@ -1,6 +1,6 @@
 package tenant
 
-import "github.com/raftlock/raftlock/telemetry/measure"
+import "github.com/raftlock/raftlock/internal/telemetry/measure"
 
 // The patterns of the metrics match the names that applications use, which lack the tenant's prefix.
 

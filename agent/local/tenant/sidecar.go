@@ -19,8 +19,8 @@ import (
 	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/telemetry"
-	"github.com/raftlock/raftlock/telemetry/tracing"
+	"github.com/raftlock/raftlock/internal/telemetry"
+	"github.com/raftlock/raftlock/internal/telemetry/tracing"
 )
 
 // Config is what New needs. The fields from Gone on may be empty, and are as in agent.Config.

@@ -2,7 +2,7 @@ package translate
 
 import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
-	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
 )
 
 // Outcome maps the reason in an acquire's answer to the outcome label for metrics.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/telemetry/tracing"
+	"github.com/raftlock/raftlock/internal/telemetry/tracing"
 )
 
 // Spans are the trace spans of one request while this agent works on it; package tracing shows the

@@ -19,8 +19,8 @@ import (
 	"github.com/raftlock/raftlock/cmd/internal/output"
 	"github.com/raftlock/raftlock/cmd/internal/version"
 	"github.com/raftlock/raftlock/internal/storage"
+	"github.com/raftlock/raftlock/internal/telemetry"
 	"github.com/raftlock/raftlock/internal/typed"
-	"github.com/raftlock/raftlock/telemetry"
 )
 
 func (f *flags) run(cmd *cobra.Command) error {

@@ -22,8 +22,8 @@ import (
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/consensus/hraft"
+	"github.com/raftlock/raftlock/internal/telemetry"
 	"github.com/raftlock/raftlock/sim"
-	"github.com/raftlock/raftlock/telemetry"
 )
 
 // settle is the time after a change in which agents notice it.

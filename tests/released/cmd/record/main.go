@@ -22,7 +22,7 @@ import (
 const root = "."
 
 // sources are what the programs and the Go and Python clients are built from.
-var sources = strings.Fields(`agent api cmd consensus fsm gossip internal sdk/go sdk/python/src telemetry uds go.mod go.sum
+var sources = strings.Fields(`agent api cmd consensus fsm gossip internal sdk/go sdk/python/src uds go.mod go.sum
 	:!*_test.go :!*/testdata/*`)
 
 func main() {

@@ -3,7 +3,7 @@ package telemetry
 import (
 	"slices"
 
-	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
 )
 
 // Kind is the type of a metric, as Prometheus names it.

@@ -9,7 +9,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/raftlock/raftlock/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
 )
 
 // Instruments has the metrics of one agent. All methods may be called on nil, from any

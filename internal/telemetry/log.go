@@ -6,7 +6,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 // LogHandler adds trace_id and span_id to every line that is logged during a span. With

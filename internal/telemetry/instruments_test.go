@@ -21,8 +21,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/raftlock/raftlock/telemetry/measure"
-	"github.com/raftlock/raftlock/telemetry/tracing"
+	"github.com/raftlock/raftlock/internal/telemetry/measure"
+	"github.com/raftlock/raftlock/internal/telemetry/tracing"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -3,7 +3,7 @@ package tracing
 import (
 	"go.opentelemetry.io/otel/attribute"
 
-	"github.com/raftlock/raftlock/telemetry/key"
+	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 
 // Scope is the name of the tracer that all parts of the agent use.
