@@ -115,7 +115,7 @@ packages: ## use: build the .deb and .rpm into dist/; needs only Go (ARCHITECTUR
 .PHONY: python-venv
 python-venv: $(PYTHON_DEV)/$(MADE) ## use: make .bin/python, a virtual environment with the Python SDK in it
 
-# What test and test-all leave out: "first" for that tier, or directories, such as sim/replay or deploy/...
+# What test and test-all leave out: "first" for that tier, or directories, such as tests/sim/replay or deploy/...
 WITHOUT ?=
 
 TEST = GO='$(GO)' MAKE='$(MAKE)' AT_ONCE=$(AT_ONCE) TEST_TIMEOUT=$(TEST_TIMEOUT) SEARCHES='$(SEARCHES)' WITHOUT='$(WITHOUT)' tools/test.sh

@@ -4,7 +4,7 @@ updates:
   - package-ecosystem: gomod
     directories:
       - /
-      - /bench/others
+      - /tests/bench/others
       - /deploy/schematest
       - /sdk/go/guard/sqltest
       - /sdk/go/kubelock

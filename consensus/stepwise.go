@@ -10,7 +10,7 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// Stepwise runs a leadership's proposer one step at a time, for sim/promise. Its caller plays Raft.
+// Stepwise runs a leadership's proposer one step at a time, for tests/sim/promise. Its caller plays Raft.
 type Stepwise struct {
 	*Leadership
 	uncommitted [][]byte // the entries of the newest rounds in flight

@@ -33,7 +33,7 @@ mkdir -p "$root/etc/raftlock" # for what the agent is told; its mode stays as it
 
 # The manual, to which the unit's Documentation= refers, the files for Prometheus and Grafana, and check.sh.
 docs=$root$prefix/share/doc/raftlock
-files=(docs/*.{md,svg,png,yaml} CHANGELOG.md bench/speed/overload.svg deploy/observe/{alerts.yaml,dashboard.json})
+files=(docs/*.{md,svg,png,yaml} CHANGELOG.md tests/bench/speed/overload.svg deploy/observe/{alerts.yaml,dashboard.json})
 install -d "$docs"
 install -m 0644 "${files[@]}" "$docs"
 install -m 0755 examples/check/check.sh "$docs"
@@ -43,7 +43,7 @@ install -m 0755 examples/check/check.sh "$docs"
 	for file in "${files[@]}" examples/check/check.sh; do echo "$file ${file##*/}"; done
 	printf '%s/README.md %s.md\n' \
 		sdk/go go sdk/python python sdk/node node sdk/java java examples/payment payment examples/check check \
-		bench benchmarks bench/speed comparison consensus raft-library sim simulation sim/promise promise
+		tests/bench benchmarks tests/bench/speed comparison consensus raft-library tests/sim simulation tests/sim/promise promise
 } | awk -f deploy/pages.awk "$docs"
 
 # complete SHELL FILE: install the completion script that the CLI generates.

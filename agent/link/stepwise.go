@@ -2,7 +2,7 @@
 
 package link
 
-// Queued, Next and Ended take the place of Run in sim/promise, which sends one frame at a time.
+// Queued, Next and Ended take the place of Run in tests/sim/promise, which sends one frame at a time.
 func (o *Outbox[F]) Queued() int { return len(o.queue) }
 func (o *Outbox[F]) Ended() bool { return o.ended }
 

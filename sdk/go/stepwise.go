@@ -11,7 +11,7 @@ import (
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// Stepwise runs a Session one step at a time, for the search in sim/promise. It is no part of the API.
+// Stepwise runs a Session one step at a time, for the search in tests/sim/promise. It is no part of the API.
 type Stepwise struct{ s *Session }
 
 // NewStepwise returns a session that has not connected yet. Its id and secret are read from random.

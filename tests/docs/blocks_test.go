@@ -51,7 +51,7 @@ func pages(t testing.TB) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := []string{"README.md", "consensus/README.md", "examples/README.md", "examples/payment/README.md", "sim/README.md", "sim/promise/README.md"}
+	all := []string{"README.md", "consensus/README.md", "examples/README.md", "examples/payment/README.md", "tests/sim/README.md", "tests/sim/promise/README.md"}
 	for _, path := range found {
 		all = append(all, "docs/"+filepath.Base(path))
 	}

@@ -13,5 +13,5 @@
 //
 // RAFTLOCK_OTHER_POSTGRES likewise names a directory with the programs of another PostgreSQL.
 //
-// bench/README.md has the commands of the benchmarks.
+// tests/bench/README.md has the commands of the benchmarks.
 package fence

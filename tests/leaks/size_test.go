@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	benchload "github.com/raftlock/raftlock/bench/load"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	benchload "github.com/raftlock/raftlock/tests/bench/load"
 	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/bench/load"
 	"github.com/raftlock/raftlock/internal/plainowner"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/bench/load"
 )
 
 // The limits, as docs/limits.md states them.

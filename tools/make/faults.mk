@@ -7,7 +7,7 @@ MUTANT     ?= .
 mutants: ## check: remove each safety rule and check that a test notices (MUTANT=regexp)
 	$(simulate) ./tests/helpers/mutant/cmd/mutants -jobs $(AT_ONCE) -run '$(MUTANT)'
 
-# sim/README.md. Seeds are random unless SEED says where to begin.
+# tests/sim/README.md. Seeds are random unless SEED says where to begin.
 SEEDS ?= 100
 SEED  ?=
 SOAK  ?= 8h
@@ -33,29 +33,29 @@ hunt-soon: ## faults: make hunt for a dozen rules that are caught quickly
 
 .PHONY: sim
 sim: ## faults: run random schedules of faults on a simulated cluster (SEEDS=100 SEED=first)
-	$(simulate) ./sim/replay -seeds $(SEEDS) $(SEED:%=-first %)
+	$(simulate) ./tests/sim/replay -seeds $(SEEDS) $(SEED:%=-first %)
 
 .PHONY: outages
 outages: ## faults: check the whole table of docs/outages.md on a simulated cluster
-	RAFTLOCK_OUTAGES=all $(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '^TestOutage' ./sim
+	RAFTLOCK_OUTAGES=all $(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '^TestOutage' ./tests/sim
 
 .PHONY: loads
 loads: ## faults: check the whole table of loads on a simulated cluster
-	RAFTLOCK_LOADS=all $(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '^TestLoads$$' ./sim
+	RAFTLOCK_LOADS=all $(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '^TestLoads$$' ./tests/sim
 
 .PHONY: soak
 soak: ## faults: make sim for a long time (SOAK=8h SEED=first)
-	$(simulate) ./sim/replay -for $(SOAK) $(SEED:%=-first %)
+	$(simulate) ./tests/sim/replay -for $(SOAK) $(SEED:%=-first %)
 
 .PHONY: replay
 replay: ## faults: run one seed of make sim again, event by event (SEED=n OMIT=3,5)
 	$(if $(SEED),,$(error Say which seed to run again: make replay SEED=7))
-	$(simulate) ./sim/replay -seed $(SEED) $(OMIT:%=-omit %)
+	$(simulate) ./tests/sim/replay -seed $(SEED) $(OMIT:%=-omit %)
 
 .PHONY: minimise
 minimise: ## faults: leave faults out of a failing seed while it still fails (SEED=n)
 	$(if $(SEED),,$(error Say which seed to minimise: make minimise SEED=7))
-	$(simulate) ./sim/replay -seed $(SEED) -minimise
+	$(simulate) ./tests/sim/replay -seed $(SEED) -minimise
 
 # These look for unknown bugs. "make test-all" omits them, and "make search" and "make search-soon" run them.
 SEARCHES := ^(TestSchedules|TestUnderFire)$$
@@ -71,20 +71,20 @@ search: programs $(PYTHON_DEV)/$(MADE) ## faults: look for unknown bugs with fre
 	RAFTLOCK_SEED=$$seed $(PYTHON_DEV)/$(PYTEST)/test_chaos.py sdk/python/tests/test_hostile.py sdk/python/tests/test_promise.py::test_the_promise_holds >$(BIN)/search.log 2>&1 & python=$$!; \
 	RAFTLOCK_SEED=$$seed RAPID_SEED=$$seed RAFTLOCK_SEARCH=$(SEARCH) RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
 		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)|$(DRAWING)' \
-		./agent/cluster/membership ./agent/cluster/roles ./consensus ./fsm ./agent/lease ./agent/link ./sdk/go ./sim ./tests/processes | grep -Ev '^ *(=== |--- PASS)' || failed=1; \
+		./agent/cluster/membership ./agent/cluster/roles ./consensus ./fsm ./agent/lease ./agent/link ./sdk/go ./tests/sim ./tests/processes | grep -Ev '^ *(=== |--- PASS)' || failed=1; \
 	wait $$python || failed=1; cat $(BIN)/search.log; exit $$failed
 
 # The seeds are fixed, so that a rare failure neither stops an unrelated change nor vanishes with the next.
 .PHONY: search-soon
 search-soon: programs $(PYTHON_DEV)/$(MADE) ## faults: 30 random schedules and 45 s of faults on real processes, with fixed seeds
 	RAFTLOCK_SEED=$${RAFTLOCK_SEED:-1} RAFTLOCK_SCHEDULES=30 RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_DEV)/bin/python' RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
-		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)' ./tests/processes ./sim | grep -Ev '^ *(=== |--- PASS)'
+		$(GO) test -v -vet=off -count=1 -timeout $(TEST_TIMEOUT) -run '$(SEARCHES)' ./tests/processes ./tests/sim | grep -Ev '^ *(=== |--- PASS)'
 
-# sim/promise/README.md.
+# tests/sim/promise/README.md.
 DEPTH   ?= 2
 LIMIT   ?= 1h
 WALK    ?= 1m
-PROMISE := $(GO) test -v -vet=off -count=1 -timeout $(OPEN_TIMEOUT) -tags stepwise ./sim/promise
+PROMISE := $(GO) test -v -vet=off -count=1 -timeout $(OPEN_TIMEOUT) -tags stepwise ./tests/sim/promise
 
 .PHONY: promise promise-random promise-holes
 promise: ## faults: check the lease promise in 50,000 random schedules, and in all with up to DEPTH (2) choices for at most LIMIT (1h)

@@ -1,7 +1,7 @@
 # The linters for Go and for scripts, and the checks of modules and structure.
 
 # Each nested module is tidy by itself.
-MODULES := . tools deploy/schematest bench/others
+MODULES := . tools deploy/schematest tests/bench/others
 # These too, but their libraries take minutes to load and compile, so only "make adapters-test"
 # checks them whole.
 ADAPTERS := sdk/go/guard/sqltest sdk/go/kubelock
@@ -20,9 +20,9 @@ STEPWISE   = $$(grep -rl --include=stepwise.go '^//go:build stepwise' -- */ | se
 .PHONY: lint-vet
 lint-vet:
 	$(GO) vet -tags $(TEST_TAGS) ./...
-	$(GO) vet -tags stepwise ./sim/promise $(STEPWISE)
+	$(GO) vet -tags stepwise ./tests/sim/promise $(STEPWISE)
 	$(GO) -C deploy/schematest vet ./...
-	$(GO) -C bench/others vet ./...
+	$(GO) -C tests/bench/others vet ./...
 
 # With GOGC it needs 0.8 GB, and is a fifth faster.
 STATICCHECK := GOGC=400 $(GO) tool -modfile=tools/go.mod staticcheck
@@ -30,7 +30,7 @@ STATICCHECK := GOGC=400 $(GO) tool -modfile=tools/go.mod staticcheck
 .PHONY: lint-static
 lint-static:
 	$(STATICCHECK) -tags $(TEST_TAGS) ./...
-	$(STATICCHECK) -tags stepwise ./sim/promise $(STEPWISE)
+	$(STATICCHECK) -tags stepwise ./tests/sim/promise $(STEPWISE)
 
 .PHONY: lint-scripts
 lint-scripts: node-tools

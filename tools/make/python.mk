@@ -78,7 +78,7 @@ PYTHON_ENVS ?= python python-oldest
 python-test: python-venv python-oldest programs ## clients: run only the Python SDK's tests, also with its oldest dependencies
 	failed=0; for env in $(PYTHON_ENVS:%=$(BIN)/%); do $$env/$(PYTEST) || failed=1; done; exit $$failed
 
-PYTHON_USERS := bench examples site tests/conformance tests/contract tests/docs tests/fence tests/impatient tests/leaks
+PYTHON_USERS := tests/bench examples site tests/conformance tests/contract tests/docs tests/fence tests/impatient tests/leaks
 
 # The stubs that examples/grpc imports. They do not pass mypy --strict themselves.
 GRPC_STUBS := $(BIN)/grpc-stubs
@@ -94,4 +94,4 @@ python-lint: $(PYTHON_DEV)/$(MADE) ## clients: check the Python SDK and examples
 	$(PYTHON_DEV)/bin/python -m grpc_tools.protoc -I . --pyi_out $(GRPC_STUBS) --grpc_python_out $(GRPC_STUBS) api/raftlock/v1/*.proto
 	sed -i '1i # mypy: ignore-errors' $(GRPC_STUBS)/api/raftlock/v1/*.py*
 	MYPYPATH=$(GRPC_STUBS) $(PYTHON_DEV)/bin/mypy --strict --untyped-calls-exclude api.raftlock --cache-dir $(BIN)/mypy \
-		bench/speed/clients/*.py examples/*/*.py site/*.py tests/{conformance,contract,impatient,leaks}/testdata/*.py
+		tests/bench/speed/clients/*.py examples/*/*.py site/*.py tests/{conformance,contract,impatient,leaks}/testdata/*.py

@@ -7,7 +7,7 @@ repeat: programs ## check: repeat the Go tests that are new or changed since BAS
 	RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) run ./tests/helpers/repeat -base '$(BASE)'
 
 # The race detector runs only on packages with goroutines: these, and the simulator. The core (fsm, lease) has none.
-RACE_DIRS     ?= agent cmd consensus gossip internal link sdk/go telemetry trust uds
+RACE_DIRS     ?= agent cmd consensus gossip internal sdk/go uds
 RACE_PACKAGES ?= $(patsubst %,./%/...,$(wildcard $(RACE_DIRS)))
 
 # With more CPUs for each package, the race detector finds more, and takes longer.
@@ -18,21 +18,21 @@ RACE_TEST = CGO_ENABLED=1 RAFTLOCK_SEED=1 RAPID_SEED=1 RAFTLOCK_PROGRAMS='$(CURD
 	$(GO) test -race -cpu $(RACE_CPUS) -p $(AT_ONCE) -short -count=1 -vet=off -gcflags=all=-dwarf=false -timeout $(TEST_TIMEOUT)
 
 # The simulator changes voters' addresses, and the Raft library then has a harmless race (consensus/README.md).
-RACE_SIM = GORACE='suppressions="$(CURDIR)/sim/testdata/races.txt"' $(RACE_TEST)
+RACE_SIM = GORACE='suppressions="$(CURDIR)/tests/sim/testdata/races.txt"' $(RACE_TEST)
 
 .PHONY: race
 race: host-race programs python-venv ## check: run the tests of packages with goroutines under the race detector, with -short
 	$(RACE_TEST) $(RACE_PACKAGES)
-	$(RACE_SIM) ./sim/... ./tests/processes/...
+	$(RACE_SIM) ./tests/sim/... ./tests/processes/...
 
 # These have most of the goroutines. The simulator's other stories take up to 40 minutes under the race detector.
-RACE_SOON    := consensus sdk/go agent/cluster/leader link agent/local/session consensus/hraft agent/daemon uds gossip agent/local/route
+RACE_SOON    := consensus sdk/go agent/cluster/leader agent/link agent/local/session consensus/hraft agent/daemon uds gossip agent/local/route
 RACE_STORIES := TestSeed|TestStory(DetourOutlastsAFlappingPath|DisksAreFull|DrainedLeaderIsReplaced|ForgottenConnections|MinimumTimeChangesWhileLinksBreak|SlowLeaderWhoseTransferFails|TransferLeader|VotersMove)
 
 .PHONY: race-soon
 race-soon: host-race programs python-venv ## check: make race for ten packages, and a few of the simulator's stories
 	RAFTLOCK_SCHEDULES=30 $(RACE_TEST) $(RACE_SOON:%=./%)
-	$(RACE_SIM) -run '^($(RACE_STORIES))$$' ./sim
+	$(RACE_SIM) -run '^($(RACE_STORIES))$$' ./tests/sim
 
 .PHONY: host-race
 host-race:

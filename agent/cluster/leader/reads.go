@@ -78,7 +78,7 @@ func (d *downlink) slotsFor(q *linkpb.Query) chan struct{} {
 
 // pendingGet is a linearizable read of one lock. It joins a confirm round as it arrives, and so waits only for the
 // running round and its own. If it first waited for the link's earlier reads, it would miss up to two more.
-// This gives 16 independent clients 1.4 times the reads in bench/speed, at -rtt 2ms.
+// This gives 16 independent clients 1.4 times the reads in tests/bench/speed, at -rtt 2ms.
 type pendingGet struct {
 	query        *linkpb.Query
 	confirmation consensus.Confirmation

@@ -13,7 +13,7 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// Stepwise runs a Leader one step at a time, for sim/promise. Its caller plays the confirm rounds.
+// Stepwise runs a Leader one step at a time, for tests/sim/promise. Its caller plays the confirm rounds.
 type Stepwise struct{ *Leader }
 
 // StartStepwise is Start without the sweeper.

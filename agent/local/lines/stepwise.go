@@ -8,7 +8,7 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// Stepwise runs a connection one step at a time, for sim/promise.
+// Stepwise runs a connection one step at a time, for tests/sim/promise.
 type Stepwise struct{ *conn }
 
 // NewStepwise returns a connection without a socket.

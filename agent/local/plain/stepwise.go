@@ -4,7 +4,7 @@ package plain
 
 import "github.com/raftlock/raftlock/fsm/command"
 
-// StepwiseCall is a Propose that does not wait, for sim/promise.
+// StepwiseCall is a Propose that does not wait, for tests/sim/promise.
 type StepwiseCall struct {
 	client *Client
 	call   *call

@@ -8,7 +8,7 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// Stepwise runs a Host one step at a time, for sim/promise.
+// Stepwise runs a Host one step at a time, for tests/sim/promise.
 type Stepwise struct{ *Host }
 
 // NewStepwise returns a Host that watches no process. Its caller reports exits.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/raftlock/raftlock/sim/linear"
+	"github.com/raftlock/raftlock/tests/sim/linear"
 )
 
 // linearWithin is how long the search for one lock may take. For correct histories it

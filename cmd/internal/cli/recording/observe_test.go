@@ -21,8 +21,8 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/cmd/internal/cli"
 	"github.com/raftlock/raftlock/internal/briefstatus"
-	"github.com/raftlock/raftlock/sim"
 	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
+	"github.com/raftlock/raftlock/tests/sim"
 	"github.com/raftlock/raftlock/uds/httpapi"
 )
 

@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftlock/raftlock/sim"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
+	"github.com/raftlock/raftlock/tests/sim"
 )
 
 var update = flag.Bool("update", false, "rewrite the files in testdata with what agents say now")

@@ -23,7 +23,7 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/internal/telemetry"
-	"github.com/raftlock/raftlock/sim"
+	"github.com/raftlock/raftlock/tests/sim"
 )
 
 // settle is the time after a change in which agents notice it.

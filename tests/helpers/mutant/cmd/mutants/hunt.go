@@ -13,7 +13,7 @@ import (
 // schedules are the tests that run random schedules of the simulator, with the seed in
 // RAFTLOCK_SEED. TestSeed has many faults in a short time. TestLife has an hour of
 // ordinary use. TestReplacement loses hosts for good. Each may find what the others hide.
-var schedules = story{"sim", "^(TestSeed|TestLife|TestReplacement)$"}
+var schedules = story{"tests/sim", "^(TestSeed|TestLife|TestReplacement)$"}
 
 // seek switches off one rule at a time and runs random schedules until one fails, or
 // until all seeds are used up. The schedules know nothing of the rule. seek reports

@@ -5,7 +5,7 @@ import java.util.List;
 import java.util.Scanner;
 import java.util.concurrent.Executors;
 
-/** The Java program of bench/speed. Its clients.go says what it does. */
+/** The Java program of tests/bench/speed. Its clients.go says what it does. */
 final class Bench {
   static final List<Lock> held = new ArrayList<>();
 
