@@ -17,7 +17,7 @@ updates:
       go:
         patterns: ["*"]
         exclude-patterns: ["github.com/hashicorp/*"] # each needs a review: see consensus/README.md
-    ignore: # see decisions/0001-dependencies.md
+    ignore: # see docs/decisions/0001-dependencies.md
       - dependency-name: github.com/armon/go-metrics
       - dependency-name: github.com/hashicorp/go-metrics
         versions: [">= 0.7.0"]

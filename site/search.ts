@@ -22,7 +22,7 @@ const resultsPerPage = 3;
 const excerptLength = 300;
 /** These pages mention everything, but are rarely what a user is looking for. */
 const background =
-  /^(ARCHITECTURE|CHANGELOG|CONTRIBUTING|DESIGN|MAINTAINING|consensus\/|decisions\/|reference\/|sdk\/DUTIES|tests\/(?!bench))/;
+  /^(ARCHITECTURE|CHANGELOG|CONTRIBUTING|DESIGN|MAINTAINING|consensus\/|docs\/decisions\/|reference\/|sdk\/DUTIES|tests\/(?!bench))/;
 /** Nearly every section has these words. */
 const everywhere = new Set(['lock', 'raftlock']);
 const word = /([\p{L}\p{N}_]+)/gu;

@@ -16,7 +16,7 @@
 // Under systemd ([options.Options.FromSystemd]), the daemon serves the sockets that systemd
 // passes to it and leaves their files alone. It reports when it is ready, when it is
 // stopping, and its status. It feeds the watchdog only after agent.Agent.Progress has
-// answered (decisions/0013).
+// answered (docs/decisions/0013).
 //
 // With [options.RoleTenant], it runs a tenant.Sidecar instead, and opens no key, gossip pool or peer port.
 //
