@@ -20,6 +20,7 @@ import (
 // It runs a few fixed seeds or, if RAFTLOCK_SEED is set, RAFTLOCK_SCHEDULES seeds from that one on. A seed
 // does not fix the library's election timeouts, so a failure may take several runs to repeat.
 func TestRandomElections(t *testing.T) {
+	needs.Also(t, "search")
 	needs.Slow(t)
 	for _, seed := range electionSeeds(t) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

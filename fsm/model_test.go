@@ -19,6 +19,7 @@ import (
 // TestModel verifies after every command that the state machine and the model did the
 // same.
 func TestModel(t *testing.T) {
+	needs.Also(t, "search")
 	needs.SeedRapid()
 	rapid.Check(t, func(t *rapid.T) {
 		p := newPairing(t)

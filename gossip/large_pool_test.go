@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -156,11 +157,9 @@ func newIPs(n int) (ips []string) {
 // DESIGN.md in this directory has this test's figures for RAFTLOCK_AGENTS=250.
 // That size needs 90 s of CPU time.
 func TestLargePoolConverges(t *testing.T) {
-	text := os.Getenv("RAFTLOCK_AGENTS")
-	if text == "" {
-		needs.ReleaseCheck(t)
-	}
+	needs.Only(t, "gossip")
 	needs.Long(t)
+	text := cmp.Or(os.Getenv("RAFTLOCK_AGENTS"), "250")
 	size, err := strconv.Atoi(text)
 	if err != nil || size < 2*fleetServers {
 		t.Fatalf("RAFTLOCK_AGENTS is %q, want a number of at least %d", text, 2*fleetServers)
@@ -196,6 +195,7 @@ func TestLargePoolConverges(t *testing.T) {
 
 // DESIGN.md in this directory has these figures.
 func TestPacketsOfJoinLists(t *testing.T) {
+	needs.Only(t, "gossip")
 	needs.Long(t)
 	const size = 30
 	for _, row := range []struct {

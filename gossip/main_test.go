@@ -14,12 +14,15 @@ import (
 
 	"github.com/hashicorp/serf/serf"
 	"go.uber.org/goleak"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // TestMain checks that no goroutines are left. It waits longer than goleak does by
 // itself, because Shutdown does not wait for memberlist's last probe, which can last up
 // to eight probe intervals.
 func TestMain(m *testing.M) {
+	needs.AlsoPackage(m, "race")
 	code := m.Run()
 	if code == 0 {
 		var left error

@@ -1,5 +1,3 @@
-//go:build site
-
 package site
 
 import (
@@ -17,6 +15,7 @@ import (
 
 	"github.com/raftlock/raftlock/tests/helpers/browser"
 	"github.com/raftlock/raftlock/tests/helpers/markdown"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 const (
@@ -61,6 +60,11 @@ func serve(t *testing.T) string {
 
 func arrives(p *browser.Page, page string) {
 	p.Until(fmt.Sprintf(`location.pathname.endsWith(%q) && document.readyState === "complete"`, page))
+}
+
+func TestMain(m *testing.M) {
+	needs.OnlyPackage(m, "site")
+	m.Run()
 }
 
 func TestReaderFindsAnErrorAndAGuide(t *testing.T) {

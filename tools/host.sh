@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Says what this host lacks for a target of the Makefile, before that target has
+# Says what this host lacks for a target of the Makefile or for a step, before that has
 # spent minutes. Each argument is a check:
 #
 #   tools/host.sh go          Go, in a version that go.mod accepts

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the steps of tests/steps.txt that belong to a set, and reports each one's result and time. Every step
+# Runs the steps of tests/steps.sh that belong to a set, and reports each one's result and time. Every step
 # runs, whichever fails.
 #
 #   tools/steps.sh ci|release              all steps of the set
@@ -20,17 +20,18 @@ readonly set=${1:-}
 shift
 
 names=()
-declare -A limits needs commands
-while read -r of name limit need command; do
-	[[ $of == "$set" ]] || continue
-	names+=("$name")
-	limits[$name]=$limit needs[$name]=${need//[,-]/ } commands[$name]=$command
-done <tests/steps.txt
+declare -A limits needs when
+step() {
+	[[ $1 == "$set" ]] || return 0
+	names+=("$2")
+	limits[$2]=$3 needs[$2]=${4//[,-]/ } when[$2]=$5
+}
+eval "$(grep '^step ' tests/steps.sh)"
 
 from=''
 if [[ ${1:-} == --from && $# == 2 ]]; then from=$2 && shift; fi
 for name; do
-	[[ -n $name && -v commands[$name] ]] || usage "there is no step \"$name\": choose among ${names[*]}"
+	[[ -n $name && -v limits[$name] ]] || usage "there is no step \"$name\": choose among ${names[*]}"
 done
 if [[ -n $from ]]; then
 	while [[ ${names[0]} != "$from" ]]; do names=("${names[@]:1}"); done
@@ -42,6 +43,10 @@ logs=$PWD/.bin/$set-steps
 mkdir -p "$logs" || exit
 
 minutes() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
+
+# A step goes on after a command has failed, and fails at its end.
+# shellcheck disable=SC2016 # the step's own shell expands it
+readonly body='step() { :; }; source tests/steps.sh; failed=0; trap failed=1 ERR; "$0"; exit $failed'
 
 # run NAME sets result. A step is a job of its own, so that Ctrl-C and its time limit end all its processes.
 # One package's tests get half of that limit. A limit is about three times the step's usual time, so Go names a
@@ -59,7 +64,7 @@ run() {
 	exec {log}> >(tee -i "$logs/$1.log")
 	tee=$!
 	set -m
-	TEST_TIMEOUT=$((limits[$1] * 30))s RAFTLOCK_LEFT_OUT=$left_out timeout --kill-after=30s "${limits[$1]}m" bash -c "${commands[$1]}" </dev/null >&"$log" 2>&1 {log}>&- &
+	TEST_TIMEOUT=$((limits[$1] * 30))s RAFTLOCK_LEFT_OUT=$left_out timeout --kill-after=30s "${limits[$1]}m" bash -Eo pipefail -c "$body" "${set}_$1" </dev/null >&"$log" 2>&1 {log}>&- &
 	job=$!
 	set +m
 	exec {log}>&-
@@ -111,7 +116,7 @@ trap interrupted HUP INT TERM
 
 printf '%s, %s cores\n' "$(go version)" "$(nproc)"
 for name in "${names[@]}"; do
-	printf '\n==> %s: %s\n' "$name" "${commands[$name]}"
+	printf '\n==> %s: %s\n' "$name" "${when[$name]}"
 	began=$SECONDS
 	run "$name"
 	report+=("$(printf '%-13s %6s  %s' "$name" "$(minutes $((SECONDS - began)))" "$result")")

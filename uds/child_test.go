@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // Some tests need another process. They start this test binary again, with the name of
@@ -34,6 +36,7 @@ var children = map[string]func(path string){
 }
 
 func TestMain(m *testing.M) {
+	needs.AlsoPackage(m, "race")
 	if name := os.Getenv(childEnv); name != "" {
 		children[name](os.Args[1])
 		return

@@ -35,4 +35,5 @@ jobs:
         with:
           go-version: "1.27"
           check-latest: true
-      - run: make macos-test
+      # A socket's path is too long in the temporary directory of macOS.
+      - run: make programs && TMPDIR=/tmp go test -run . ./tests/portable

@@ -16,10 +16,14 @@ import (
 	"github.com/raftlock/raftlock/agent/daemon/datadir"
 	"github.com/raftlock/raftlock/agent/daemon/options"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 	"github.com/raftlock/raftlock/uds"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	needs.AlsoPackage(m, "race")
+	goleak.VerifyTestMain(m)
+}
 
 // alone returns the options for an agent that is alone on one host, with free ports.
 func alone(t *testing.T) options.Options {

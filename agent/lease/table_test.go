@@ -91,6 +91,7 @@ var kinds = []string{"open", "open", "confirm", "confirm", "confirm", "beat", "b
 func name(i int) ID { return ID{byte(i), byte(i >> 8), byte(i >> 16), byte(i >> 24)} }
 
 func TestAgreesWithModel(t *testing.T) {
+	needs.Also(t, "search")
 	needs.SeedRapid()
 	rapid.Check(t, func(t *rapid.T) {
 		p, ids, agents := newPair(), rapid.IntRange(1, 12).Draw(t, "ids"), rapid.IntRange(1, 3).Draw(t, "agents")

@@ -87,6 +87,7 @@ func TestVersion(t *testing.T) {
 }
 
 func TestSplit(t *testing.T) {
+	needs.Also(t, "search")
 	needs.SeedRapid()
 	rapid.Check(t, func(t *rapid.T) {
 		var frames []*Up

@@ -15,7 +15,10 @@ import (
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	needs.AlsoPackage(m, "race")
+	goleak.VerifyTestMain(m)
+}
 
 // bubble runs f in virtual time, with a network and a client. It closes the client at the
 // end.

@@ -7,12 +7,13 @@ import (
 	"testing"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 	"github.com/raftlock/raftlock/tests/helpers/reference"
 )
 
 const pageHead = `# Findings
 
-<!-- written by make reference from api/finding/table.go -->
+<!-- written by make generate from api/finding/table.go -->
 
 This page lists what an agent can report in [its status](status.md), and links to the page that says more. Search it for the words that you see. Words in braces stand for values. If the cure is known, the status prints it too.
 
@@ -31,6 +32,7 @@ var sections = []struct {
 }
 
 func TestReferenceIsFresh(t *testing.T) {
+	needs.Also(t, "reference")
 	var page strings.Builder
 	page.WriteString(pageHead)
 	for _, s := range sections {

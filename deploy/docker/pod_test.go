@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 	if socket := os.Getenv(socketEnv); socket != "" {
 		os.Exit(applicationMain(socket))
 	}
-	needs.SlowPackage(m)
+	needs.OnlyPackage(m, "packages")
 	os.Exit(withOut(m.Run))
 }
 

@@ -1,5 +1,3 @@
-//go:build release
-
 package release
 
 import (
@@ -10,11 +8,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // Every file of "make release" has our license, and the notices of each program in it.
-// "make release-test" runs this.
+// "make release-check STEPS=packages" runs this.
 func TestEveryArtifactHasItsNotices(t *testing.T) {
+	needs.Only(t, "packages")
 	artifacts, err := os.ReadDir("../../dist")
 	if err != nil {
 		t.Fatal(err)

@@ -2,7 +2,7 @@
 # Installs, upgrades and removes the packages, each kind in a fresh Debian that a systemd of
 # its own has booted. During the upgrade a process holds a lock, and another one waits for it.
 # needrestart runs after dpkg, as it does on Ubuntu's servers.
-# "make release-test" calls it as root:
+# "make release-check STEPS=packages" calls it as root:
 #
 #   deploy/release/lifecycle.sh OLD NEW    directories with the packages of two versions
 #

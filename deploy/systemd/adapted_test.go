@@ -1,5 +1,3 @@
-//go:build release
-
 package systemd
 
 import (
@@ -13,8 +11,9 @@ import (
 )
 
 // The units of cron.md and leader.md with other numbers than the manual's. The test waits for minutes,
-// so "make release-test" runs it.
+// so "make release-check STEPS=packages" runs it.
 func TestAdaptedUnits(t *testing.T) {
+	needs.Only(t, "packages")
 	if !needs.Root(t, "no systemd runs the manual's units") {
 		return
 	}

@@ -2,5 +2,5 @@
 // README.md explains the script. The tests run it against a real agent and a real PostgreSQL, on the
 // applications of testdata/app.sh.
 //
-// CI runs a few of them, and "make check-test" runs all.
+// CI runs a few of them, and "make release-check STEPS=clients" runs all.
 package check

@@ -8,10 +8,12 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func TestBadInputChangesNothing(t *testing.T) {
-	releaseOnly(t)
+	needs.Only(t, "clients")
 	t.Parallel()
 	u := startServers(t).database(t)
 	u.sql("CREATE VIEW recent AS TABLE reports")
@@ -73,7 +75,7 @@ func (u *user) wantCallersGone() {
 }
 
 func TestExits(t *testing.T) {
-	releaseOnly(t)
+	needs.Only(t, "clients")
 	t.Parallel()
 	s := startServers(t)
 	test := func(name string, f func(*testing.T, *user)) {

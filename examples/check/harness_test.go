@@ -1,7 +1,6 @@
 package check
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -27,22 +26,12 @@ const (
 // bound is longer than any check takes.
 const bound = 3 * time.Minute
 
-var (
-	bin string
-	all = flag.Bool("all", false, "also run the tests that CI leaves to the release check")
-)
+var bin string
 
 func TestMain(m *testing.M) {
 	needs.SlowPackage(m)
 	devagent.FindServers()
 	os.Exit(devagent.Main(m, "../..", &bin))
-}
-
-func releaseOnly(t *testing.T) {
-	t.Helper()
-	if !*all {
-		needs.ReleaseCheck(t)
-	}
 }
 
 // servers are an agent and a PostgreSQL that the subtests of one test share.

@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/tests/helpers/markdown"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // Runs the README's blocks in their order. A console block has one command, and all of its output.
 func TestCheckReadme(t *testing.T) {
-	releaseOnly(t)
+	needs.Only(t, "clients")
 	t.Parallel()
 	page, err := os.ReadFile("README.md")
 	if err != nil {

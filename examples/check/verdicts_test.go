@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 const (
@@ -80,7 +82,7 @@ func TestVerdicts(t *testing.T) {
 			name := c.name + " " + seconds
 			t.Run(name, func(t *testing.T) {
 				if !slices.Contains(inCI, name) {
-					releaseOnly(t)
+					needs.Only(t, "clients")
 				}
 				t.Parallel()
 				u := s.database(t)
@@ -101,7 +103,7 @@ func TestVerdicts(t *testing.T) {
 
 // Only the last item shows whether the work checks the stock under the lock.
 func TestLastItem(t *testing.T) {
-	releaseOnly(t)
+	needs.Only(t, "clients")
 	t.Parallel()
 	u := startServers(t).database(t)
 	u.sql("UPDATE reports SET n = 5")
@@ -125,7 +127,7 @@ func TestRulesAreTheManualsHeadings(t *testing.T) {
 }
 
 func TestTables(t *testing.T) {
-	releaseOnly(t)
+	needs.Only(t, "clients")
 	t.Parallel()
 	s := startServers(t)
 	for _, c := range []struct{ name, table, create string }{

@@ -31,7 +31,7 @@ var bin string
 
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", "5") // the tests mostly wait, so the default need not depend on the CPUs
-	needs.SlowPackage(m)
+	needs.OnlyPackage(m, "protocols")
 	os.Exit(devagent.Main(m, root, &bin, "./examples/grpc"))
 }
 

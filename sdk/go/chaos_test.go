@@ -107,6 +107,7 @@ func TestStreamBrokenTwice(t *testing.T) {
 // valid, it holds the lock in the cluster, and the agent has reported a deadline that is
 // still ahead. And nothing is left behind at the end.
 func TestChaos(t *testing.T) {
+	needs.Also(t, "search")
 	needs.Slow(t)
 	first := rand.Uint64()
 	if text := os.Getenv("RAFTLOCK_SEED"); text != "" {

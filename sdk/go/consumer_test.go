@@ -56,6 +56,7 @@ func main() {
 // the SDK. "go mod tidy" and the build must work, and the module must not get any part of
 // the agent.
 func TestConsumersModule(t *testing.T) {
+	needs.Only(t, "clients")
 	needs.Long(t)
 	root, err := filepath.Abs("../..")
 	if err != nil {
@@ -122,6 +123,7 @@ func importer(t *testing.T, modules ...string) (dir string) {
 
 // An importer builds with either version of raft-boltdb.
 func TestConsumerWithRaftBoltdb(t *testing.T) {
+	needs.Only(t, "clients")
 	needs.Long(t)
 	for _, version := range []string{"v2.3.0", "v2.3.1"} {
 		dir := importer(t, "github.com/hashicorp/raft-boltdb/v2@"+version)
@@ -133,6 +135,7 @@ func TestConsumerWithRaftBoltdb(t *testing.T) {
 // Our go.mod raises raft to a version that cannot use the go-metrics of memberlist v0.7.0. If this test
 // fails because that has changed, update install-other.md and decision 0001.
 func TestConsumerWithNewMemberlist(t *testing.T) {
+	needs.Only(t, "clients")
 	needs.Long(t)
 	const raft = "github.com/hashicorp/raft"
 	dir := importer(t, raft+"@v1.6.0", "github.com/hashicorp/memberlist@v0.7.0")

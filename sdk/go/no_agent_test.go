@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // Applications defer Unlock and Close with a context that never ends. If the agent is
@@ -128,6 +130,7 @@ func keptOut(t *testing.T, path string) {
 
 // The socket's address may be written as other tools write it.
 func TestSocketPath(t *testing.T) {
+	needs.Also(t, "portable")
 	for address, want := range map[string]string{
 		"unix:///run/raftlock.sock": "/run/raftlock.sock",
 		"unix:/run/raftlock.sock":   "/run/raftlock.sock",

@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func TestSocketIsLookedFor(t *testing.T) {
+	needs.Also(t, "portable")
 	t.Setenv("RAFTLOCK_SOCKET", "/named")
 	if got := Socket(); got != "/named" {
 		t.Errorf("named by the variable: %s", got)

@@ -2,9 +2,14 @@
 
 package raftlock
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
+)
 
 func TestSocketOfMakeRunIsTheDefault(t *testing.T) {
+	needs.Also(t, "portable")
 	t.Setenv("RAFTLOCK_SOCKET", "")
 	t.Setenv("HOME", "/Users/ada")
 	for state, want := range map[string]string{"": "/Users/ada/.local/state/raftlock-dev/raftlock.sock", "/state": "/state/raftlock-dev/raftlock.sock"} {

@@ -34,6 +34,7 @@ func TestJava(t *testing.T) {
 // This needs no Maven and downloads nothing. It also shows that
 // the client compiles and runs without its optional dependencies.
 func TestJavaFromSource(t *testing.T) {
+	needs.Only(t, "clients")
 	if exec.Command(filepath.Join(root, "tools", "host.sh"), "java").Run() != nil {
 		needs.LeaveOut(t, "a JDK for Java 25")
 	}
@@ -50,6 +51,7 @@ func TestJavaFromSource(t *testing.T) {
 }
 
 func TestJavaPackage(t *testing.T) {
+	needs.Only(t, "clients")
 	needsMaven(t)
 	p := newProject(t, t.TempDir())
 	ours, err := os.ReadFile(filepath.Join(root, "sdk", "java", "pom.xml"))

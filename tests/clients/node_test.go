@@ -55,6 +55,7 @@ func TestNodeExamples(t *testing.T) {
 }
 
 func TestNodePackage(t *testing.T) {
+	needs.Only(t, "clients")
 	p := newNodeProject(t)
 	p.write("both.cjs", `const required = require('raftlock');
 		import('raftlock').then((imported) => console.log(['Client', 'RaftLockError'].every((x) => imported[x] && imported[x] === required[x])));`)
@@ -77,6 +78,7 @@ func TestNodePackage(t *testing.T) {
 
 // This downloads the tools that applications use.
 func TestNodeWithOtherTools(t *testing.T) {
+	needs.Only(t, "clients")
 	needs.Long(t)
 	needsNode(t)
 	p := newProject(t, t.TempDir())

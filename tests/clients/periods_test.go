@@ -1,5 +1,3 @@
-//go:build adapters
-
 package clients
 
 import (
@@ -12,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/tests/helpers/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // These tests run the recipes for scheduled jobs with their real schedulers, and with other numbers than the manual's.
@@ -21,6 +20,7 @@ const javaPrintsRun = `System.out.println("ran at " + System.currentTimeMillis()
 var printedRun = regexp.MustCompile(`ran at (\d+)\n`)
 
 func TestNodeSchedule(t *testing.T) {
+	needs.Only(t, "clients")
 	p := newNodeProject(t)
 	p.run("npm", "install", "--no-audit", "node-cron@4.7.0")
 	recipe := readSection(t, "docs/schedulers.md", "Node.js").code("js")
@@ -33,6 +33,7 @@ func TestNodeSchedule(t *testing.T) {
 }
 
 func TestJavaSchedule(t *testing.T) {
+	needs.Only(t, "clients")
 	needsMaven(t)
 	p := newProject(t, t.TempDir())
 	recipe := readSection(t, "docs/schedulers.md", "Java").code("java")

@@ -1,15 +1,16 @@
-//go:build adapters
-
 package clients
 
 import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // TestReactive compiles the recipes for Kotlin and Reactor as they are printed, and runs testdata/reactive/Trials.kt.
 func TestReactive(t *testing.T) {
+	needs.Only(t, "clients")
 	p := newProject(t, t.TempDir())
 	must(t, os.CopyFS(p.dir, os.DirFS("testdata/reactive")))
 	p.write("WithLock.kt", readSection(t, "docs/reactive.md", "Kotlin").code("kotlin"))

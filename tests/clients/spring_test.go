@@ -1,5 +1,3 @@
-//go:build adapters
-
 package clients
 
 import (
@@ -15,11 +13,13 @@ import (
 
 	"github.com/raftlock/raftlock/sdk/go/raftlocktest"
 	"github.com/raftlock/raftlock/tests/helpers/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // TestSpring runs the recipes of docs/spring.md and sdk/java/SPRING.md without Boot in two JVMs, through an outage,
 // a revocation and a shutdown.
 func TestSpring(t *testing.T) {
+	needs.Only(t, "clients")
 	t.Setenv("RAFTLOCK_SIDECAR", filepath.Join(bin, "raftlock-sidecar"))
 	p := project{t: t, dir: t.TempDir(), agent: &devagent.Agent{}}
 	if err := os.CopyFS(p.dir, os.DirFS("testdata/spring")); err != nil {

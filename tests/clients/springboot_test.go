@@ -1,5 +1,3 @@
-//go:build adapters
-
 package clients
 
 import (
@@ -13,11 +11,13 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/tests/helpers/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // TestSpringBoot runs the recipe for ShedLock as it is printed, in two instances of an application with
 // other tasks. One instance starts a slow task and many @Async calls just before each run is due.
 func TestSpringBoot(t *testing.T) {
+	needs.Only(t, "clients")
 	const period, minimumTime = 20, 10 // the recipe's, in seconds
 	for boot, shedLock := range map[string]string{"3.5.16": "6.10.0", "4.2.0": "7.12.0"} {
 		p := project{t: t, dir: t.TempDir(), agent: &devagent.Agent{}}

@@ -1,14 +1,15 @@
-//go:build adapters
-
 package clients
 
 import (
 	"os"
 	"testing"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // TestExpressAndNest tries the Node.js guide's advice for these frameworks, and the mistakes that it names.
 func TestExpressAndNest(t *testing.T) {
+	needs.Only(t, "clients")
 	p := newNodeProject(t)
 	must(t, os.CopyFS(p.dir, os.DirFS("testdata/web")))
 	p.write("interceptor.mjs", "import { defer, lastValueFrom } from 'rxjs';\nexport const interceptor = (client, next) => "+

@@ -33,6 +33,7 @@ func TestSDKsPassInABusyApplication(t *testing.T) {
 
 // A driver may answer yes to each "knows".
 func TestDriversThatClaimEveryCommandSkipTheBusyApplication(t *testing.T) {
+	needs.Only(t, "clients")
 	needs.Long(t)
 	t.Parallel()
 	c, chosen := newCluster(t), busyScenarios(t)
@@ -46,6 +47,7 @@ func TestDriversThatClaimEveryCommandSkipTheBusyApplication(t *testing.T) {
 }
 
 func TestBusyApplicationFindsLateTimeoutsAndSpinning(t *testing.T) {
+	needs.Only(t, "clients")
 	needs.Long(t)
 	t.Parallel()
 	const wrapper = `while :; do :; done & sed -u 's/ 1000 0$/ 3100 0/' | "$@"`

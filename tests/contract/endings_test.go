@@ -225,26 +225,34 @@ var endings = []ending{
 	},
 }
 
-func TestGoEndings(t *testing.T) { checkEndings(t, "Go", goProgram(t, "worker"), kind{name: "Run"}) }
+func TestGoEndings(t *testing.T) {
+	needs.Also(t, "clients")
+	checkEndings(t, "Go", goProgram(t, "worker"), kind{name: "Run"})
+}
 
 func TestPythonEndings(t *testing.T) {
+	needs.Only(t, "clients")
 	checkEndings(t, "Python", pythonProgram(t, "testdata/worker.py"), kind{name: "run"})
 }
 
 func TestNodeEndings(t *testing.T) {
+	needs.Only(t, "clients")
 	needsDriver(t, "node", "Node.js (make node-driver)")
 	checkEndings(t, "Node", program{args: []string{"node", "testdata/worker.mjs"}}, kind{name: "lead"})
 }
 
 func TestJavaEndings(t *testing.T) {
+	needs.Only(t, "clients")
 	checkEndings(t, "Java", javaProgram(t, "Worker"), kind{name: "lead"})
 }
 
 func TestShedLockEndings(t *testing.T) {
+	needs.Only(t, "clients")
 	checkEndings(t, "ShedLock", javaProgram(t, "Worker"), kind{name: "ShedLock"})
 }
 
 func TestRunEndings(t *testing.T) {
+	needs.Only(t, "clients")
 	needs.Long(t)
 	checkEndings(t, "run", program{args: []string{filepath.Join(bin, "raftlock"), "run"}}, kind{})
 }

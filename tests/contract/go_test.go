@@ -50,6 +50,7 @@ func goWaiterOf(t *testing.T, r released.Release) program {
 }
 
 func TestGoWaits(t *testing.T) {
+	needs.Also(t, "upgrade")
 	p := goProgram(t, "waiter")
 	do, periodic := []string{"Do"}, []string{"periodic", "periodic-TryDo"}
 	if r, ok := released.Compared(t); ok {

@@ -20,6 +20,7 @@ func pythonProgram(t *testing.T, script string) program {
 }
 
 func TestPythonWaits(t *testing.T) {
+	needs.Also(t, "upgrade")
 	p := pythonProgram(t, "testdata/waiter.py")
 	if r, ok := released.Compared(t); ok {
 		client := filepath.Join(r.Source(t, root), "sdk", "python", "src")

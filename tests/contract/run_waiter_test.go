@@ -12,11 +12,13 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/tests/helpers/devagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 	"github.com/raftlock/raftlock/tests/released"
 )
 
 // The CLI's own tests have the limits and the pauses of raftlock run.
 func TestRunWaits(t *testing.T) {
+	needs.Also(t, "upgrade")
 	p := goProgram(t, "run-waiter")
 	p.release, _ = released.Compared(t)
 	all := []string{"run", "shared", "permit"}

@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 		hold(os.Args[2])
 	}
 	if os.Getenv("DOCKER_HOST") != engine {
-		fmt.Fprintln(os.Stderr, `these tests need an engine of their own: run "make docker-test"`)
+		fmt.Fprintln(os.Stderr, `these tests need an engine of their own: run "make release-check STEPS=docker"`)
 		os.Exit(64)
 	}
 	os.Exit(m.Run())

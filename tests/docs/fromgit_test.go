@@ -31,6 +31,7 @@ func main() { println(raftlock.ErrLost.Error()) }
 // directory. Its git server is a repository in a temporary directory, with the files of this
 // tree.
 func TestInstallFromGitServer(t *testing.T) {
+	needs.Only(t, "clients")
 	needs.Long(t)
 	needs.Programs(t, "git")
 	home, app, target := t.TempDir(), t.TempDir(), t.TempDir()

@@ -15,7 +15,7 @@ import (
 // takesPlainLock matches the commands after which a script relies on a plain lock.
 var takesPlainLock = regexp.MustCompile(`raftlock (acquire|hold|renew) |/locks/(acquire|renew)|RaftLock/(Acquire|Renew)`)
 
-// refused matches the agent's refusal. Only "make grpc-test" has grpcurl, and elsewhere its absence is the failure.
+// refused matches the agent's refusal. Only "make release-check STEPS=clients" has grpcurl, and elsewhere its absence is the failure.
 var refused = regexp.MustCompile(`(?i)denied|not.held|grpcurl: (command )?not found`)
 
 // A reader copies an example into a script without "set -e", and the agent refuses the lock. The script must not

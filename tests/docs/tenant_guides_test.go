@@ -18,6 +18,7 @@ const (
 
 // Each procedure gets a cluster of its own, which shows that it needs nothing from the others.
 func TestTenantGuides(t *testing.T) {
+	needs.Only(t, "agents")
 	needs.Long(t)
 	needs.Programs(t, "curl")
 	t.Parallel()

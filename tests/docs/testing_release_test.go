@@ -1,5 +1,3 @@
-//go:build release
-
 package docs
 
 import (
@@ -9,11 +7,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // A team installs the files of "make release" into an empty project, and types what the page says.
-// "make release-test" runs this. pip fetches pytest and the client's dependencies.
+// "make release-check STEPS=packages" runs this. pip fetches pytest and the client's dependencies.
 func TestTestingPageWorksWithoutGo(t *testing.T) {
+	needs.Only(t, "packages")
 	dist, err := filepath.Abs(filepath.Join(root, "dist"))
 	if err != nil {
 		t.Fatal(err)

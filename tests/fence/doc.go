@@ -3,7 +3,7 @@
 //
 // Each server has a temporary directory, listens only on a Unix socket there, and ends with its test.
 // The tests use the stores' command-line clients, so that the module needs no database driver.
-// The recipes that need large frameworks have the build tag adapters: "make fence-recipes-test" runs them.
+// The recipes that need large frameworks run in "make release-check STEPS=clients".
 //
 // If RAFTLOCK_OTHER_STORES names a directory with mysqld, mysql, valkey-server and valkey-cli, these
 // take the place of MariaDB and Redis:

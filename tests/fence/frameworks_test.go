@@ -1,5 +1,3 @@
-//go:build adapters
-
 package fence
 
 import (
@@ -11,11 +9,14 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // TestFrameworks installs the fence with each stack's migration tool, runs its recipe with one caller and
 // with two, and then makes its usual mistakes. RAFTLOCK_PYTHON must have the packages of testdata/requirements.txt.
 func TestFrameworks(t *testing.T) {
+	needs.Only(t, "fences")
 	s := startSite(t)
 	s.pg.asAdmin().connect(t).run("CREATE DATABASE other OWNER app;") // for applications with two databases
 	s.run(t, "Django", followDjango)

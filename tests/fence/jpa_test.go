@@ -1,5 +1,3 @@
-//go:build adapters
-
 package fence
 
 import (

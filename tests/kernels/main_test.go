@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	case "holder":
 		err = holder(context.Background())
 	default:
-		needs.SlowPackage(m)
+		needs.OnlyPackage(m, "agents")
 		os.Exit(devagent.Main(m, root, &bin))
 	}
 	if err != nil {

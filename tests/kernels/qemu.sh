@@ -13,7 +13,7 @@ arm64) machine=(qemu-system-aarch64 -machine virt -cpu neoverse-n1) console=ttyA
 	;;
 esac
 if (($# > 2)) || [[ $kernel && ! -f $kernel ]]; then
-	echo "give the file of a kernel for $arch, such as make kernel-test KERNEL=/boot/vmlinuz-6.1.0-59-amd64; got '${*:2}'" >&2
+	echo "give the file of a kernel for $arch, such as tests/kernels/qemu.sh amd64 /boot/vmlinuz-6.1.0-59-amd64; got '${*:2}'" >&2
 	exit 2
 fi
 work=$(mktemp -d)

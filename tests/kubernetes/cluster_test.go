@@ -31,7 +31,7 @@ const (
 func TestMain(m *testing.M) {
 	config := os.Getenv("RAFTLOCK_KUBECONFIG")
 	if config == "" || os.Setenv("KUBECONFIG", config) != nil {
-		fmt.Fprintln(os.Stderr, `no cluster is named: run "make kubernetes-test"`)
+		fmt.Fprintln(os.Stderr, `no cluster is named: run "make release-check STEPS=kubernetes"`)
 		os.Exit(1)
 	}
 	os.Exit(m.Run())

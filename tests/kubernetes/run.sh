@@ -7,7 +7,7 @@
 # It starts a throw-away cluster (cluster.sh), and exits with 69 if this host cannot. To use another
 # cluster on this machine, name its context and a command that loads an image archive:
 #
-#   KUBE_CONTEXT=kind-kind LOAD_IMAGE='kind load image-archive' make kubernetes-test
+#   KUBE_CONTEXT=kind-kind LOAD_IMAGE='kind load image-archive' make release-check STEPS=kubernetes
 #
 # That replaces the images raftlock:latest and raftlock:VERSION there, and needs helm and
 # kubectl. It skips the tests named TestNodes..., which drain, label and switch off nodes,

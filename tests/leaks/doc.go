@@ -1,7 +1,7 @@
 // Package leaks checks that clients and agents do not grow with the number of calls. All clients use
 // one real cluster at the same time, and repeat every way in which a call can end, each time with new
 // lock names. After a warm-up, nothing that is measured may rise by more than a fixed allowance. So a
-// longer run finds smaller leaks: "make test-all" finds 2 KB for each lock, and a run of "make leaks"
+// longer run finds smaller leaks: the default finds 2 KB for each lock, and a run of "make release-check STEPS=limits"
 // with 50,000 locks for each client finds 21 bytes.
 //
 // size_test.go uses the same workers to check that CPU time grows no faster than the number of locks.

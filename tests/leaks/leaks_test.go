@@ -45,7 +45,7 @@ func TestMain(m *testing.M) {
 		serveGo()
 		return
 	}
-	needs.SlowPackage(m)
+	needs.OnlyPackage(m, "leaks")
 	os.Exit(devagent.Main(m, root, &bin))
 }
 

@@ -26,7 +26,7 @@ var full = flag.Bool("full", false, "run the large tests at their full size")
 var bin string
 
 func TestMain(m *testing.M) {
-	needs.SlowPackage(m)
+	needs.OnlyPackage(m, "limits")
 	os.Exit(devagent.Main(m, "../..", &bin))
 }
 

@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 	// The tests mostly wait, so more can run at once than there are CPUs. All at once would starve their
 	// agents on a busy machine. The command line overrides this.
 	_ = flag.Set("test.parallel", "10")
-	needs.SlowPackage(m)
+	needs.OnlyPackage(m, "agents")
 	os.Exit(devagent.Main(m, "../..", &bin))
 }
 

@@ -9,6 +9,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	needs.SlowPackage(m)
+	needs.OnlyPackage(m, "platforms")
 	os.Exit(devagent.Main(m, root, &bin))
 }

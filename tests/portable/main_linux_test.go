@@ -12,7 +12,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	needs.SlowPackage(m)
+	needs.OnlyPackage(m, "platforms")
 	if testing.Short() { // every test leaves itself out: the programs take too long to compile
 		os.Exit(m.Run())
 	}

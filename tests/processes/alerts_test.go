@@ -53,6 +53,7 @@ func whoeverLeads(t testing.TB, one, other *agent, what string, check func(leade
 }
 
 func TestAlertsForFirewalls(t *testing.T) {
+	needs.Only(t, "idle")
 	needs.Long(t)
 	needs.Programs(t, "prometheus", "nft")
 	t.Parallel()
@@ -105,6 +106,7 @@ func TestAlertsForFirewalls(t *testing.T) {
 }
 
 func TestAlertForBlockedUDP(t *testing.T) {
+	needs.Only(t, "idle")
 	needs.Long(t)
 	needs.Programs(t, "prometheus", "nft")
 	t.Parallel()
@@ -126,6 +128,7 @@ func TestAlertForBlockedUDP(t *testing.T) {
 }
 
 func TestAlertsForDisksDrainsAndNoQuorum(t *testing.T) {
+	needs.Only(t, "idle")
 	needs.Long(t)
 	needs.Programs(t, "prometheus")
 	t.Parallel()
@@ -200,6 +203,7 @@ func freezeDisks(t *testing.T, c *cluster, p *prometheus) {
 // First a healthy cluster is restarted, one agent after the other. Then hosts come whose settings
 // are wrong: one finds nobody, and one makes a cluster of its own.
 func TestAlertsForStrayHostsButNotForRestarts(t *testing.T) {
+	needs.Only(t, "idle")
 	needs.Long(t)
 	needs.Programs(t, "prometheus")
 	t.Parallel()

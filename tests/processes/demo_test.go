@@ -22,6 +22,7 @@ import (
 // are. When it is interrupted, it ends all of them. If a holder in this cluster is
 // killed, its lock is free at once, as in any other.
 func TestDemo(t *testing.T) {
+	needs.Only(t, "agents")
 	needs.Long(t)
 	d := startDemo(t)
 
@@ -70,6 +71,7 @@ func TestDemoRefusesALateWrite(t *testing.T) {
 
 // An agent is cut off for 30 s while all CPUs are busy. The leader stays, and the lock passes on.
 func TestDemoCutKeepsTheLeader(t *testing.T) {
+	needs.Only(t, "idle")
 	needs.Long(t)
 	const cutTime = 30 * time.Second
 	d := startDemo(t)

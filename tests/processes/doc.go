@@ -33,7 +33,7 @@
 // TestUnderFire draws faults from a seed. Meanwhile, clients of four kinds (both SDKs,
 // HTTP, raftlock run) compete for locks, and write down their requests and the answers.
 // Package tests/processes/fire checks these histories. The table of faults is in nemesis_test.go. An
-// ordinary run lasts 45 s. "make fire FIRE=8h" runs for a night, in rounds of two
+// ordinary run lasts 45 s. With RAFTLOCK_FIRE=8h it runs for a night, in rounds of two
 // minutes, each with its own history. In half of the runs, agents of the previous release take
 // part, as during an upgrade. In half of them, voters are replaced after some seconds.
 //

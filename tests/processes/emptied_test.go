@@ -75,6 +75,7 @@ func TestEveryDiskIsLost(t *testing.T) {
 
 // A sole voter is moved to another host, and the old host boots again with its outdated directory.
 func TestOldHostOfAMovedSoleVoter(t *testing.T) {
+	needs.Only(t, "agents")
 	needs.Long(t)
 	t.Parallel()
 	c := newCluster(t, plan{agents: 2, expect: 1})

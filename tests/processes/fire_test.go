@@ -24,8 +24,9 @@ import (
 
 // Seven agents, five of them voters, each in its own network namespace, are killed,
 // stopped, cut off and restarted. Meanwhile clients compete for locks. Package fire
-// checks what the clients have written down. "make fire FIRE=8h" does this for a night.
+// checks what the clients have written down. With RAFTLOCK_FIRE=8h it does this for a night.
 func TestUnderFire(t *testing.T) {
+	needs.Only(t, "ci-search", "search")
 	seed := uint64(number(t, "RAFTLOCK_SEED", int(time.Now().UnixNano()&(1<<40-1))))
 	long := span(t, "RAFTLOCK_FIRE", 45*time.Second)
 	fmt.Printf("%s: RAFTLOCK_SEED=%d draws these faults again; processes take their own time\n", t.Name(), seed)

@@ -19,6 +19,7 @@ import (
 
 // While silent connections keep arriving at a port, real ones get through at their first dial, and the voter warns.
 func TestCrowdOfSilentHandshakes(t *testing.T) {
+	needs.Only(t, "idle")
 	needs.Long(t)
 	const descriptors, perSecond, lead, within = 1024, 1000, 3 * time.Second, time.Second
 	requireFiles(t, 8*perSecond)

@@ -24,6 +24,7 @@ import (
 // Hosts without the key flood the peer and tenants' ports at once, with the messages that take the most memory
 // when they are parsed. The voter must stay well below the chart's limit of 1 GiB.
 func TestCrowdOfLargeHandshakes(t *testing.T) {
+	needs.Only(t, "idle")
 	needs.Long(t)
 	const peerSlots, tenantSlots, mebibytesMax = 1024, 2048, 800
 	requireFiles(t, 4*tenantSlots)

@@ -144,6 +144,7 @@ func (c *farConn) Close() error {
 
 // When a leader dies, all agents dial the next one at once. It must finish their handshakes, and stay the leader.
 func TestCrowdOfHandshakes(t *testing.T) {
+	needs.Only(t, "idle")
 	v := newCrowded(t, 65536)
 	for _, p := range provingPorts {
 		t.Run(p.name, func(t *testing.T) { v.admitsCrowd(t, p) })
@@ -180,6 +181,7 @@ func (v crowded) admitsCrowd(t *testing.T, p port) {
 
 // Stalled connections take at most a quarter of the descriptors, and do not keep a real peer out.
 func TestCrowdOfStalledHandshakes(t *testing.T) {
+	needs.Only(t, "idle")
 	for _, descriptors := range []uint64{1024, 65536} {
 		v := newCrowded(t, descriptors)
 		for _, p := range provingPorts {

@@ -31,6 +31,7 @@ func (a *agent) unread() {
 // when the first is killed. A holder must keep its lock, and the agents must stop in
 // time.
 func TestVotersWhoseLogNobodyReads(t *testing.T) {
+	needs.Only(t, "agents")
 	needs.Long(t)
 	t.Parallel()
 	p := plan{agents: 3, expect: 3}

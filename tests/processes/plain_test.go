@@ -276,6 +276,7 @@ func hasOtherUsers(t *testing.T) bool {
 // probe beside it must not fail because of that. Other users must be served too. And the
 // agent must not need much memory.
 func TestCrowdOfConnections(t *testing.T) {
+	needs.Only(t, "agents")
 	needs.Long(t)
 	const rssMax = 256 << 10 // KiB
 	var files unix.Rlimit

@@ -23,6 +23,7 @@ const plannedPause = 1500 * time.Millisecond
 // long, whether or not its own agent is the one that restarts, and whichever agent leads.
 // The best of several rounds counts, because a busy machine causes pauses too.
 func TestPlannedRestartsPauseLittle(t *testing.T) {
+	needs.Only(t, "idle")
 	needs.Long(t)
 	c := formed(t, plan{agents: 5, expect: 5})
 	stop, cancel := context.WithCancel(context.Background())

@@ -35,7 +35,7 @@ var ruleDuration = regexp.MustCompile(`(for: |\[)(\d+[smh])\b`)
 // and the label instance has their names.
 //
 // A scrape times out after its interval of a second, which is too short beside the other slow packages. So add
-// a test that calls this to those that tools/test.sh runs alone.
+// a test that calls this to the group "idle".
 func startPrometheus(t *testing.T, faster time.Duration, agents ...*agent) *prometheus {
 	t.Helper()
 	needs.Programs(t, "prometheus")

@@ -22,6 +22,7 @@ import (
 // for /readyz. An application on a forwarder keeps its lock, and another one takes locks all the
 // time.
 func TestEveryHostIsReplacedThreeTimes(t *testing.T) {
+	needs.Only(t, "agents")
 	needs.Long(t)
 	t.Parallel()
 	c := newCluster(t, plan{agents: 10, expect: 3, forwarders: 1})

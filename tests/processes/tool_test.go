@@ -139,6 +139,7 @@ func TestMembersAreListed(t *testing.T) {
 
 // The command bench leaves no lock behind, however it ends.
 func TestBenchLeavesNothing(t *testing.T) {
+	needs.Only(t, "agents")
 	needs.Long(t)
 	c := usual(t)
 	a := c.roles().others[0]

@@ -146,6 +146,7 @@ func measureFleet(t *testing.T, trip time.Duration, run int, fault func(*fleet))
 
 // The limits hold for up to 1,000 agents, in two runs of three. The third allows for a split vote.
 func TestFleetFailsOver(t *testing.T) {
+	needs.Also(t, "fleet")
 	needs.Long(t)
 	const ms = time.Millisecond
 	for _, row := range []struct {
@@ -180,6 +181,7 @@ func TestFleetFailsOver(t *testing.T) {
 
 // Half of the hosts get an informant that cannot help them, or one host needs a detour.
 func TestFleetKeepsItsLocks(t *testing.T) {
+	needs.Also(t, "fleet")
 	needs.Long(t)
 	for name, fault := range map[string]func(*fleet){
 		"minority killed":       (*fleet).killMinority,
@@ -194,6 +196,7 @@ func TestFleetKeepsItsLocks(t *testing.T) {
 }
 
 func TestFleetReportsALostQuorum(t *testing.T) {
+	needs.Also(t, "fleet")
 	needs.Long(t)
 	for _, row := range []struct {
 		name   string

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // These constants say how the stories are run with faults. The lease is short, so that a run
@@ -51,6 +52,7 @@ const (
 // again for every frame and every fault that this frame can have. It fails if there are
 // clearly fewer runs than when the story was written (see frameStory.least).
 func TestFrames(t *testing.T) {
+	needs.Only(t, "simulation")
 	seed := setting(t, "RAFTLOCK_SEED", 1)
 	used := processorTime(t)
 	var sum framesSum

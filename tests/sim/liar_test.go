@@ -19,11 +19,13 @@ import (
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/tests/helpers/liar"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // TestSchedulesWithALiar runs schedules beside a tenant that knows the ids and attachments of all sessions,
 // and sends wrong frames. The checkers judge everybody else as usual. RAFTLOCK_LIARS is the number of schedules.
 func TestSchedulesWithALiar(t *testing.T) {
+	needs.Also(t, "search")
 	first := setting(t, "RAFTLOCK_SEED", 1)
 	for seed := first; seed < first+setting(t, "RAFTLOCK_LIARS", 1); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

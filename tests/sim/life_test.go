@@ -6,11 +6,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // TestLife runs clusters at the pace of real use, one after the other. It stops when they have
 // lived for RAFTLOCK_HOURS of virtual time together (default: 1).
 func TestLife(t *testing.T) {
+	needs.Only(t, "search")
 	t.Parallel()
 	hours := time.Duration(setting(t, "RAFTLOCK_HOURS", 1)) * time.Hour
 	if testing.Short() {

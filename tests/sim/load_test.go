@@ -79,6 +79,7 @@ func loadCells() []loadCell {
 
 // TestLoads checks what docs/limits.md says about overload.
 func TestLoads(t *testing.T) {
+	needs.Also(t, "simulation")
 	needs.Long(t)
 	for _, x := range loadCells() {
 		if !x.sample && os.Getenv("RAFTLOCK_LOADS") != "all" {

@@ -84,6 +84,7 @@ func restartVoters(c *Cluster, _ *Member) {
 }
 
 func TestOutagesOnSlowDisks(t *testing.T) {
+	needs.Also(t, "outages")
 	needs.Long(t)
 	for _, cell := range slowCells {
 		for _, voters := range []int{3, 5} {
@@ -195,6 +196,7 @@ func (cell slowCell) measure(c *Cluster) (pause time.Duration, elections uint64,
 
 // Disks that are slow, or stall for a moment, cause no election and cost no lock.
 func TestOutageOfNoneOnSlowDisks(t *testing.T) {
+	needs.Also(t, "outages")
 	needs.Long(t)
 	faults := map[string]func(c *Cluster){
 		"800ms":  func(c *Cluster) { slowDown(c.Voters, 800*time.Millisecond) },

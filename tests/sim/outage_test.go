@@ -111,6 +111,7 @@ func allOutages() bool { return os.Getenv("RAFTLOCK_OUTAGES") == "all" }
 
 // Each fault has a known outage.
 func TestOutages(t *testing.T) {
+	needs.Only(t, "outages")
 	needs.Long(t)
 	for _, row := range outageRows {
 		for column, trip := range outageTrips {
@@ -127,6 +128,7 @@ func TestOutages(t *testing.T) {
 }
 
 func TestOutagePageHasTheBounds(t *testing.T) {
+	needs.Also(t, "outages")
 	page, err := os.ReadFile("../../docs/outages.md")
 	if err != nil {
 		t.Fatal(err)

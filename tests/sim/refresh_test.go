@@ -52,6 +52,7 @@ func (m *Member) startEmpty(newName, newAddress bool) {
 // new host has started before an old one stops. It runs RAFTLOCK_REFRESHES clusters. The first seed
 // is RAFTLOCK_SEED.
 func TestRefresh(t *testing.T) {
+	needs.Only(t, "search")
 	needs.Long(t)
 	t.Parallel()
 	first := setting(t, "RAFTLOCK_SEED", 1)

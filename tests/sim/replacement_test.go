@@ -11,6 +11,7 @@ import (
 // TestReplacement runs clusters whose hosts are lost and replaced. It runs
 // RAFTLOCK_REPLACEMENTS clusters, one after the other. The first seed is RAFTLOCK_SEED.
 func TestReplacement(t *testing.T) {
+	needs.Only(t, "search")
 	needs.Long(t)
 	t.Parallel()
 	first := setting(t, "RAFTLOCK_SEED", 1)

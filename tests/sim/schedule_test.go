@@ -13,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // TestSchedules runs random schedules until enough of them have exercised what they must.
@@ -20,6 +22,7 @@ import (
 // as many as it can in a minute instead. RAFTLOCK_SEED is the first seed (default: random).
 // RAFTLOCK_FAR=1 runs far schedules.
 func TestSchedules(t *testing.T) {
+	needs.Only(t, "ci-search", "search")
 	want := setting(t, "RAFTLOCK_SCHEDULES", 200)
 	if testing.Short() {
 		want = 20

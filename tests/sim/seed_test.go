@@ -8,12 +8,15 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // TestSeed runs one schedule, with the seed RAFTLOCK_SEED. "make sim" runs it in its own
 // process for each seed. If RAFTLOCK_EVENTS names a file, every event is written to it at
 // once, so that none is lost if the process panics.
 func TestSeed(t *testing.T) {
+	needs.Also(t, "race")
 	seed := setting(t, "RAFTLOCK_SEED", rand.Uint64N(1<<40))
 	var events *os.File
 	if path := os.Getenv("RAFTLOCK_EVENTS"); path != "" {

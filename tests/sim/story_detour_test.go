@@ -194,6 +194,7 @@ func TestStoryDetourBetweenRegions(t *testing.T) {
 }
 
 func TestStoryDetourOutlastsAFlappingPath(t *testing.T) {
+	needs.Also(t, "race")
 	story(t, func(c *Cluster) {
 		leader, _, _ := c.settledLeader()
 		c.keepsLock(c.Forwarders[0], time.Second, func() {

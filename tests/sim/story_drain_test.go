@@ -5,12 +5,15 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // The leader's agent is drained while a process on its host holds a lock. Another agent leads
 // and votes instead, and the process keeps its lock. When it has given the lock up, the agent
 // can be stopped. When the agent is back, it can vote again.
 func TestStoryDrainedLeaderIsReplaced(t *testing.T) {
+	needs.Also(t, "race")
 	story(t, func(c *Cluster) {
 		m := c.Leader()
 		held := c.lock(c.open(m, "holder", ttlOfMembers), "x")

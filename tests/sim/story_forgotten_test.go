@@ -14,6 +14,7 @@ import (
 // A NAT forgets the connections of one host. Nobody waits for more than three seconds or loses a lock,
 // whatever that host's role is, however long the TTLs are, and although its agent was idle.
 func TestStoryForgottenConnections(t *testing.T) {
+	needs.Also(t, "race")
 	const most = 3 * time.Second
 	for name, host := range map[string]func(*Cluster) *Member{
 		"forwarder": func(c *Cluster) *Member { return c.Forwarders[0] },

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 const yearMillis = command.MinimumNanosMax / 1e6
@@ -13,6 +14,7 @@ const yearMillis = command.MinimumNanosMax / 1e6
 // A holder shortens its minimum time, and something breaks on the way. The hold and its token stay,
 // and the lock is free when the new time is over. The checker least notices if that is too early.
 func TestStoryMinimumTimeChangesWhileLinksBreak(t *testing.T) {
+	needs.Also(t, "race")
 	story(t, func(c *Cluster) {
 		ctx := context.Background()
 		a := c.openLines(c.Forwarders[0], "a")

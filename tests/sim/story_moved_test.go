@@ -4,12 +4,15 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // The voters come back at new addresses, first one by one, and then all at once. Nobody
 // answers at the old addresses. The voters find each other by the addresses that gossip
 // tells, and the agents find the leader. The holder keeps its lock all the time.
 func TestStoryVotersMove(t *testing.T) {
+	needs.Also(t, "race")
 	story(t, func(c *Cluster) {
 		const ttl = 20 * time.Second
 		h := c.lock(c.open(c.Forwarders[0], "a", ttl), "x")

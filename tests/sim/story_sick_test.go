@@ -11,6 +11,7 @@ import (
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // These stories have hosts that answer, but are slow or short of disk space.
@@ -94,6 +95,7 @@ func TestStorySlowLeaderStays(t *testing.T) {
 // The other voters never get the request to start an election. The slow leader goes on leading, and
 // hands over when they get it.
 func TestStorySlowLeaderWhoseTransferFails(t *testing.T) {
+	needs.Also(t, "race")
 	story(t, func(c *Cluster) {
 		leader, term, _ := c.settledLeader()
 		a := c.open(c.Forwarders[0], "a", 10*time.Second)
@@ -111,6 +113,7 @@ func TestStorySlowLeaderWhoseTransferFails(t *testing.T) {
 
 // The command moves the leadership to each voter in turn. Meanwhile no request is refused.
 func TestStoryTransferLeader(t *testing.T) {
+	needs.Also(t, "race")
 	story(t, func(c *Cluster) {
 		c.settledLeader()
 		at := c.Forwarders[0]
@@ -184,6 +187,7 @@ func roomFor(m *Member, bytes int64) { m.Host.Disk.SetFree(4<<20 + bytes) }
 // The state outgrows the disks of a majority. What adds to it is refused before the log, holders
 // are served, and service returns with the first releases.
 func TestStoryDisksAreFull(t *testing.T) {
+	needs.Also(t, "race")
 	story(t, func(c *Cluster) {
 		ctx, at := context.Background(), c.Forwarders[0]
 		_, _, others := c.settledLeader()

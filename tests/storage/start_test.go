@@ -19,7 +19,7 @@ import (
 var bin string
 
 func TestMain(m *testing.M) {
-	needs.SlowPackage(m)
+	needs.OnlyPackage(m, "agents")
 	os.Exit(devagent.Main(m, "../..", &bin))
 }
 

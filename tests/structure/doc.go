@@ -6,5 +6,5 @@
 //
 // The tests read all source files, whatever their build tags. Only for indirect imports
 // do they ask "go list". They need Go and nothing else: no git, no network. They do not
-// check what a compiler or "make verify" checks.
+// check what a compiler or "make lint" checks.
 package structure

@@ -15,7 +15,7 @@ import (
 var service = regexp.MustCompile(`(?m)^service\s`)
 
 // This test checks that each generated file exists, and that it was generated from its
-// source. "make verify" runs the generators and checks that the files are up to date.
+// source. "make lint" runs the generators and checks that the files are up to date.
 func TestGeneratedFilesHaveTheirSource(t *testing.T) {
 	wanted := make(map[string]string) // Go file -> .proto
 	for _, file := range mustFiles(t) {

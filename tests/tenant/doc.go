@@ -1,3 +1,3 @@
-// Package tenant tests tenants' sidecars on real processes. "make tenant-test" also runs the tests of
+// Package tenant tests tenants' sidecars on real processes. "make release-check STEPS=clients" also runs the tests of
 // all clients through such a sidecar.
 package tenant

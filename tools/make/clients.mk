@@ -1,81 +1,88 @@
-# Tests of the clients and protocols in frameworks, on other runtimes, and at their limits.
+# What the clients are built and tested with: Python's virtual environments, and the drivers for Node.js and Java.
 
-.PHONY: adapters-test
-adapters-test: ## clients: test the lock for client-go, and tokens in SQLite and PostgreSQL (which must be installed)
-	for module in $(ADAPTERS); do \
-		$(GO) -C $$module mod tidy -diff; $(GO) -C $$module vet ./...; $(GO) -C $$module test -timeout $(TEST_TIMEOUT) ./...; done
+PYTHON_DEV      := $(BIN)/python
+PYTHON_GENERATE := $(BIN)/python-generate
 
-adapters-test: go-recipes-test
-.PHONY: go-recipes-test
-go-recipes-test: ## clients: run the manual's recipes for controller-runtime and gocron
-	$(GO) -C tests/gorecipes mod tidy -diff
-	$(GO) -C tests/gorecipes test -tags recipe -count=1 -timeout $(TEST_TIMEOUT) .
+PYTHON_SOURCES := sdk/python/pyproject.toml $(shell find sdk/python/src -name '*.py' -o -name '*.pyi')
 
-adapters-test: endings-test
-.PHONY: endings-test
-endings-test: python-venv node-driver java-driver ## clients: check the records of every way in which a hold ends, in every client
-	RAFTLOCK_ENDINGS=all $(GO) test -count=1 -timeout $(TEST_TIMEOUT) -run 'Endings$$' ./tests/contract
+# A virtual environment works only with the Python that created it, so another version recreates all of them.
+PYTHON_VERSION := $(BIN)/.python-$(shell $(PYTHON) -c 'import sys; print("%d.%d" % sys.version_info[:2])' 2>/dev/null)
 
-adapters-test: spring-test
-.PHONY: spring-test
-spring-test: java-driver node-driver ## clients: run the recipes for Spring, and the scheduled jobs in Java and Node.js
-	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -parallel 8 -tags adapters -run '^Test(Spring|SpringBoot|NodeSchedule|JavaSchedule)$$' ./tests/clients
+$(PYTHON_VERSION):
+	@mkdir -p $(BIN) && rm -f $(BIN)/.python-* && touch $@
 
-PYTHON_RECIPES      := $(BIN)/python-recipes
-PYTHON_CELERY       := $(BIN)/python-celery
-python-celery.needs := $(REQUIREMENTS)/oldest-celery.txt
+export PYTHONPYCACHEPREFIX := $(CURDIR)/$(BIN)/pycache
+export PIP_CACHE_DIR       := $(CURDIR)/$(BIN)/pip
+# A user's pip settings may ask for --user, which fails in a virtual environment.
+export PIP_USER := 0
 
-adapters-test: python-recipes-test
-.PHONY: python-recipes-test
-python-recipes-test: $(PYTHON_RECIPES)/$(MADE) $(PYTHON_CELERY)/$(MADE) programs ## clients: run the recipes for APScheduler, Celery (with Redis and RabbitMQ), uvicorn and gunicorn
-	RAFTLOCK_SIDECAR='$(CURDIR)/bin/raftlock-sidecar' PYTHONPATH='$(CURDIR)/sdk/python/src' \
-		RAFTLOCK_OLDEST_CELERY='$(CURDIR)/$(PYTHON_CELERY)/bin/python' $(PYTHON_RECIPES)/bin/python -m pytest -p no:cacheprovider sdk/python/recipes
+# pip has its own environment, and installs into the others. That is faster than a pip in each, and
+# allows a newer pip than the one that comes with Python.
+PYTHON_PIP := $(BIN)/python-pip
 
-PYTHON_FENCE := $(BIN)/python-fence
+$(PYTHON_PIP)/ready: $(PYTHON_VERSION)
+	@$(HOST) python
+	@rm -rf $(PYTHON_PIP)
+	@$(PYTHON) -m venv $(PYTHON_PIP)
+	$(PYTHON_PIP)/bin/python -m pip --quiet --disable-pip-version-check --no-input install --no-compile pip==26.3.1
+	@touch $@
 
-adapters-test: fence-recipes-test
-.PHONY: fence-recipes-test
-fence-recipes-test: $(PYTHON_FENCE)/$(MADE) node-driver java-driver ## clients: run the fencing recipes for Django, SQLAlchemy, knex, pgx, Spring, JPA and MariaDB
-	RAFTLOCK_PYTHON='$(CURDIR)/$(PYTHON_FENCE)/bin/python' \
-		$(GO) test -count=1 -timeout $(TEST_TIMEOUT) -tags adapters -run '^TestFrameworks$$' ./tests/fence
+# PIP installs into the environment in whose directory the target is. Python compiles a module when
+# it is first imported, and most of them never are.
+PIP = $(PYTHON_PIP)/bin/python -m pip --python $(@D)/bin/python --quiet --disable-pip-version-check --no-input install --no-compile
 
-LEAKS ?= 15m
+# The environment .bin/NAME gets the packages in the first file of NAME.needs.
+REQUIREMENTS          := sdk/python/requirements
+python.needs          := $(REQUIREMENTS)/dev.txt sdk/python/pyproject.toml
+python-oldest.needs   := $(REQUIREMENTS)/oldest.txt $(PYTHON_SOURCES)
+python-generate.needs := $(REQUIREMENTS)/generate.txt
+python-recipes.needs  := $(REQUIREMENTS)/recipes.txt $(REQUIREMENTS)/dev.txt
+python-celery.needs   := $(REQUIREMENTS)/oldest-celery.txt
+python-docs.needs     := $(REQUIREMENTS)/docs.txt $(REQUIREMENTS)/dev.txt
+python-release.needs  := $(REQUIREMENTS)/dev.txt
+python-fence.needs    := tests/fence/testdata/requirements.txt $(REQUIREMENTS)/dev.txt
+python-openapi.needs  := tests/helpers/openapi/testdata/requirements.txt
+python-site.needs     := site/requirements.txt
 
-.PHONY: leaks
-leaks: python-venv node-driver java-driver programs ## clients: check for LEAKS (15m) that no client and no agent grows (CLIENT=regexp)
-	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout $(OPEN_TIMEOUT) -run 'TestNothingGrows/($(CLIENT))' ./tests/leaks -for $(LEAKS)
+PIP_PACKAGES = -r $<
 
-.PHONY: limits
-limits: python-venv node-driver java-driver programs ## clients: take agents and all clients to the documented limits (12 GiB of memory)
-	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout $(OPEN_TIMEOUT) ./tests/limits -full
-	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -v -count=1 -timeout $(OPEN_TIMEOUT) -run 'TestCostGrowsWithTheJob' ./tests/leaks -full
+.SECONDEXPANSION:
+$(BIN)/%/ready: $$($$*.needs) $(PYTHON_VERSION) | $(PYTHON_PIP)/ready
+	@$(HOST) python
+	@echo 'Installing $< into $(@D), from PyPI.'
+	@rm -rf $(@D)
+	@$(PYTHON) -m venv --without-pip $(@D)
+	$(PIP) $(PIP_PACKAGES)
+	$(if $(filter python,$*),$(PIP) --no-build-isolation --no-deps -e sdk/python)
+	$(if $(filter python-oldest,$*),$(PIP) --no-deps ./sdk/python)
+	@touch $@
 
-.PHONY: runtimes-test
-runtimes-test: node-driver ## clients: test the client for Node.js under Bun and Deno
-	GO='$(GO)' tools/runtimes.sh
+.PHONY: python-venv
+python-venv: $(PYTHON_DEV)/ready ## make .bin/python, a virtual environment with the Python client in it
 
-TENANT_BIN := $(CURDIR)/$(BIN)/tenant
+NODE_TOOLS := sdk/node/node_modules/.installed
+MVN        := mvn --batch-mode --no-transfer-progress -Dmaven.repo.local='$(CURDIR)/$(BIN)/maven' --file sdk/java
+# Libraries come only from Maven Central, whatever repositories their own POMs name. This reaches the tests too.
+export MAVEN_ARGS += --ignore-transitive-repositories
 
-.PHONY: tenant-test
-tenant-test: python-venv node-driver java-driver programs ## clients: run the clients' tests through a tenant's sidecar
-	$(GO) build -o '$(TENANT_BIN)/raftlock-sidecar' ./tests/tenant/standin
-	cp bin/raftlock '$(TENANT_BIN)' && cp bin/raftlock-sidecar '$(TENANT_BIN)/raftlock-sidecar.real'
-	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' TENANT_CLIENTS='page node java' $(GO) test -count=1 -run 'ThroughATenant' ./tests/conformance
-	RAFTLOCK_PROGRAMS='$(TENANT_BIN)' $(GO) test -count=1 -timeout $(TEST_TIMEOUT) ./sdk/go/... ./examples ./tests/clients
-	RAFTLOCK_SIDECAR='$(TENANT_BIN)/raftlock-sidecar' $(PYTHON_DEV)/$(PYTEST) -k 'not (test_agent and test_reads)' # it expects a voter
+# npm ignores a failed download of the compiler's binary, so this runs it once.
+$(NODE_TOOLS): sdk/node/package-lock.json
+	@$(HOST) node
+	cd sdk/node && npm ci --ignore-scripts --no-audit --no-fund --fetch-retry-maxtimeout=2000 --fetch-retry-mintimeout=1000 && npm run --silent tsc -- --version
+	@touch $@
 
-PYTHON_OPENAPI := $(BIN)/python-openapi
+# driver,NAME,COMMAND: in the command, $$sdk is the client's directory.
+define driver
+@mkdir -p $(BIN)/drivers
+printf '#!/bin/sh\nsdk=$$(dirname "$$0")/../../sdk/$(1)\nexec %s\n' '$(2)' >$(BIN)/drivers/$(1)
+@chmod +x $(BIN)/drivers/$(1)
+endef
 
-.PHONY: openapi-test
-openapi-test: programs $(PYTHON_OPENAPI)/$(MADE) ## clients: compare a real agent's answers with docs/openapi.yaml, with schemathesis
-	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' RAFTLOCK_SCHEMATHESIS='$(CURDIR)/$(PYTHON_OPENAPI)/bin/schemathesis' \
-		$(GO) test -count=1 -v -tags schemathesis ./tests/helpers/openapi
-
-GRPCURL_BIN := $(CURDIR)/$(BIN)/grpcurl
-
-.PHONY: grpc-test
-grpc-test: programs python-venv $(PYTHON_GENERATE)/$(MADE) ## clients: run the commands of docs/grpc.md, and all tests of its examples
-	GOBIN='$(GRPCURL_BIN)' $(GO) install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4
-	PATH='$(GRPCURL_BIN):$(CURDIR)/$(PYTHON_DEV)/bin:$(CURDIR)/$(PYTHON_GENERATE)/bin':"$$PATH" RAFTLOCK_PROGRAMS='$(CURDIR)/bin' \
-		$(GO) test -count=1 -tags release -run '^TestGRPCPage$$' ./tests/docs
-	RAFTLOCK_PROGRAMS='$(CURDIR)/bin' $(GO) test -count=1 -tags release ./examples/grpc
+.PHONY: node-driver java-driver
+node-driver: $(NODE_TOOLS) ## build the client for Node.js, and the program through which tests use it
+	cd sdk/node && npm pack --loglevel=warn && npm run --silent tsc -- --project test
+	$(call driver,node,node "$$sdk/build/driver.js")
+java-driver: ## the same for Java
+	@$(HOST) java maven
+	$(MVN) install -DskipTests
+	$(call driver,java,java -XX:-UsePerfData -cp "$$sdk/target/classes:$$sdk/target/test-classes" com.github.raftlock.Driver)

@@ -19,6 +19,7 @@ import (
 // crashes around saves. RAFTLOCK_SCHEDULES sets the number of schedules, and
 // RAFTLOCK_SEED the first seed.
 func TestRandomSchedules(t *testing.T) {
+	needs.Also(t, "search")
 	needs.Slow(t)
 	schedules := number(t, "RAFTLOCK_SCHEDULES", 200)
 	first := number(t, "RAFTLOCK_SEED", 1)

@@ -17,6 +17,7 @@ import (
 //   - Once the disturbances end, the cluster soon is as it should be.
 //   - Then it stays like that, whoever leads.
 func TestAnyDisturbances(t *testing.T) {
+	needs.Also(t, "search")
 	needs.SeedRapid()
 	pauses := []time.Duration{0, time.Second, 15 * time.Second, 2 * time.Minute, 11 * time.Minute}
 	rapid.Check(t, func(t *rapid.T) {

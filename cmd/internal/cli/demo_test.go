@@ -20,6 +20,7 @@ import (
 	"github.com/raftlock/raftlock/cmd/internal/demo"
 	"github.com/raftlock/raftlock/cmd/internal/demo/show"
 	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 const fakeSidecarName = "raftlock-sidecar"
@@ -166,6 +167,7 @@ func watch(t *testing.T, pid int) (gone func()) {
 }
 
 func TestDemo(t *testing.T) {
+	needs.Only(t, "agents")
 	t.Parallel()
 	dir := shortDir(t)
 	p, c := startDemo(t, dir)

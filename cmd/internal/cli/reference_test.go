@@ -3,10 +3,12 @@ package cli
 import (
 	"testing"
 
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 	"github.com/raftlock/raftlock/tests/helpers/reference"
 )
 
 func TestReferenceIsFresh(t *testing.T) {
+	needs.Also(t, "reference")
 	t.Setenv("RAFTLOCK_SOCKET", "")
 	t.Setenv("RAFTLOCK_ADMIN_SOCKET", "")
 	page := reference.Page{

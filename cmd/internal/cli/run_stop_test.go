@@ -75,6 +75,7 @@ var stopTable = []struct {
 
 // TestStops runs the table with this tree's raftlock, or with that of the release in RAFTLOCK_COMPARE.
 func TestStops(t *testing.T) {
+	needs.Also(t, "upgrade")
 	needs.Long(t) // and not parallel, because it runs its own cells side by side
 	raftlock := testProgram(t)
 	if release, compared := released.Compared(t); compared {

@@ -197,6 +197,7 @@ func limitedCgroup(t *testing.T, limit int) string {
 }
 
 func TestProgramIsLockedUnlessTheCgroupIsSmall(t *testing.T) {
+	needs.Only(t, "agents")
 	needsToLock(t)
 	for mebibytes, locks := range map[int]bool{255: false, 256: true} {
 		t.Run(fmt.Sprint(mebibytes), func(t *testing.T) {

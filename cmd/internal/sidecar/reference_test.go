@@ -6,10 +6,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 	"github.com/raftlock/raftlock/tests/helpers/reference"
 )
 
 func TestReferenceIsFresh(t *testing.T) {
+	needs.Also(t, "reference")
 	page := reference.Page{
 		Intro:             "The agent's commands and settings.",
 		Defaults:          map[string]string{"name": "the host's name"},

@@ -1,4 +1,4 @@
-// Nothing keeps a lock that has ended. "make leaks" measures the heap over many locks.
+// Nothing keeps a lock that has ended. "make release-check STEPS=limits" measures the heap over many locks.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';

@@ -72,6 +72,7 @@ def test_renew_changes_the_ttl(client):
         assert held.left() <= 5
 
 
+@pytest.mark.voter
 def test_reads(client):
     with client.lock("list/a", timeout=30), client.lock("list/b", timeout=30):
         assert [i.name for i in client.locks(prefix="list/")] == ["list/a", "list/b"]

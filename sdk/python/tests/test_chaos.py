@@ -75,6 +75,7 @@ def use(c, rng, handles):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.search
 def test_chaos(seed):
     rng = random.Random(seed)
     c = FakeClient(ttl=2)

@@ -121,6 +121,7 @@ def redial(core: Core, why: str, jitter: float) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.search
 def test_whatever_an_agent_answers(seed):
     """The stream breaks or the session ends, but no lock is valid without a grant or past its deadline."""
     rng = random.Random(seed)
@@ -185,6 +186,7 @@ def spoilt(said: bytes, rng: random.Random) -> bytes:
 
 
 @pytest.mark.parametrize("seed", [*SEEDS[:3], 9195885500534])
+@pytest.mark.search
 def test_an_agent_that_speaks_nonsense(seed, tmp_path):
     path = str(tmp_path / "agent.sock")
     agent = Nonsense(path)
@@ -269,6 +271,7 @@ def test_the_refusal_of_a_repeat_does_not_say_that_nothing_was_applied() -> None
 
 
 @pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.search
 def test_whatever_a_refusal_says(seed):
     rng = random.Random(seed)
     status = status_pb2.Status(message="because")

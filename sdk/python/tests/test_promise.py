@@ -210,6 +210,7 @@ def no_files_in_the_clone(tmp_path):
     hypothesis.configuration.set_hypothesis_home_dir(tmp_path)
 
 
+@pytest.mark.search
 def test_the_promise_holds():
     search(int(os.environ.get("RAFTLOCK_EXAMPLES") or 100))
 

@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(programVariable) != "" || os.Getenv(applicationsVariable) != "" {
 		main()
 	}
-	needs.SlowPackage(m)
+	needs.OnlyPackage(m, "benchmarks")
 	os.Exit(m.Run())
 }
 

@@ -83,28 +83,16 @@ func (c *clone) wants(said string, parts ...string) {
 
 // fakeTiers gives the clone a package of each kind, and a go command that runs script for "go test".
 func (c *clone) fakeTiers(script string) {
-	for _, dir := range []string{"a", "sim", "sim/new", "slower", "module/below", ".bin/module"} {
+	for _, dir := range []string{"a", "tests/sim", "slower"} {
 		c.write(dir+"/a_test.go", "// It does not call needs.SlowPackage(m).\n")
 	}
 	for _, dir := range []string{"slow", "slow/below", "tests/smoke"} {
 		c.write(dir+"/main_test.go", "\tneeds.SlowPackage(m)\n")
 	}
-	for _, dir := range []string{"module", "untested", ".bin/module"} {
-		c.write(dir+"/go.mod", "")
-	}
 	c.fake("go", `case "$*" in
-"list -e"*" ./...") printf 'github.com/raftlock/raftlock/%s\n' a sim sim/new slow slow/below slower tests/smoke ;;
+"list -e"*" ./...") printf 'github.com/raftlock/raftlock/%s\n' a tests/sim slow slow/below slower tests/smoke ;;
 *"test -vet=off"*) `+script+` ;;
 esac`)
-}
-
-// Without the variable, a target that names no test would pass, and run none.
-func TestOtherTargetsRunSlowTests(t *testing.T) {
-	c := newClone(t)
-	c.fake("go", `echo "slow=$RAFTLOCK_SLOW $*"`)
-	c.env = append(c.env, "RAFTLOCK_SLOW=0")
-	said, _ := c.make("deploy-check")
-	c.wants(said, "slow=1 test ")
 }
 
 // Every part runs, whichever fails, and whatever the host lacks. The output ends with what was
@@ -114,10 +102,10 @@ func TestOneFailureHidesNoOther(t *testing.T) {
 	c.fakeTiers(`case "$RAFTLOCK_SLOW $*" in
 	0*./a*) printf -- '--- FAIL: TestA (1s)\nnoise\nFAIL\tgithub.com/raftlock/raftlock/fsm\t1s\n'; exit 1 ;;
 	*./slow/below) echo curl >>"$RAFTLOCK_LEFT_OUT"; printf 'FAIL\tgithub.com/raftlock/raftlock/uds [build failed]\n'; exit 1 ;;
-	*module*) printf 'ok  \tthe module\n' ;;
+	1*./tests/sim) printf 'ok  \tthe simulator\n' ;;
 	esac`)
 	said, ok := c.make("test-all")
-	c.wants(said, "the module", "Left out: the tests that need Python (make python-venv), curl.\n"+
+	c.wants(said, "the simulator", "Left out: the tests that need Python (make python-venv), curl.\n"+
 		"FAILED, with details in .bin/test-logs/go.log:\n  uds [build failed]\n"+
 		"FAILED, with details in .bin/test-logs/packages.log:\n  fsm TestA\n")
 	if ok || strings.Contains(said, "noise") {

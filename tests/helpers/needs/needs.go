@@ -2,7 +2,8 @@
 // lacks something.
 //
 // "go test ./..." runs the first tier. Its tests are quick, need only Go, and start no
-// other program of this tree. Slow, Long and SlowPackage move tests to the second tier.
+// other program of this tree. Slow, Long and SlowPackage move tests to the second tier, which CI runs.
+// Only and OnlyPackage leave them to a step of tests/steps.sh, and Also and AlsoPackage let one run them again.
 //
 // What the host lacks goes into the file that RAFTLOCK_LEFT_OUT names. "make test-all" prints that
 // file in one line, and fails for it in CI.
@@ -39,12 +40,6 @@ const systemd = "/lib/systemd/systemd"
 
 // Systemd lists the programs that are needed to boot a systemd and to use it.
 var Systemd = []string{systemd, "systemctl", "systemd-sysusers", "unshare", "nsenter", "setpriv", "ip"}
-
-// ReleaseCheck ends a test that only "make release-check" runs.
-func ReleaseCheck(t testing.TB) {
-	t.Helper()
-	t.Skip(`"make release-check" runs it`)
-}
 
 // Programs leaves the test out if one of the programs is not on this host.
 func Programs(t testing.TB, programs ...string) {

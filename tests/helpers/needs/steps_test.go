@@ -12,7 +12,7 @@ import (
 func (c *clone) report(text string) string {
 	c.t.Helper()
 	c.write("said", text)
-	c.write("tests/steps.txt", `ci step 10 - cat said; echo "timeout $TEST_TIMEOUT"; seq 5; false`+"\n")
+	c.write("tests/steps.sh", "step ci step 10 - always\n"+`ci_step() { cat said; false; echo "timeout $TEST_TIMEOUT"; seq 5; }`+"\n")
 	cmd := exec.Command(filepath.Join(c.dir, "tools/steps.sh"), "ci")
 	cmd.Env = os.Environ()
 	out, err := cmd.CombinedOutput()

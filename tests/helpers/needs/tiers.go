@@ -33,8 +33,11 @@ func slowWanted() bool {
 			return true
 		}
 	}
-	return !onlyQuick && testFlag("run") != ""
+	return selected()
 }
+
+// selected reports whether the user has selected tests with -run.
+func selected() bool { return !onlyQuick && testFlag("run") != "" }
 
 // Slow moves the test to the second tier. It runs only if -run selects it, or RAFTLOCK_SLOW is 1.
 // Go does not cache its result, so it may build and start programs.
@@ -48,7 +51,7 @@ func Slow(t testing.TB) {
 	}
 }
 
-// Long is Slow for a test that -short always leaves out. "make race" uses -short.
+// Long is Slow for a test that -short always leaves out. The race detector runs with -short.
 func Long(t testing.TB) {
 	t.Helper()
 	if testing.Short() {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	SlowPackage(m)
+	OnlyPackage(m, "tools")
 	m.Run()
 }
 
@@ -30,6 +30,7 @@ func TestWhichTestsRun(t *testing.T) {
 		{"1", "mixed -short", "Quick Slow", "short=true"},
 		{"0", "mixed -run Long", "Long", ""},
 		{"", "mixed -run Long -short", "", "without that flag"},
+		{"1", "mixed -run Release", "Release", ""},
 		{"", "mixed -run Tool", "", "this needs no-such-program"},
 		{"", "slow", "Quick", "RAFTLOCK_SLOW=1"},
 		{"1", "slow", "Quick Slow", ""},

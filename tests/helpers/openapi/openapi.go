@@ -1,6 +1,6 @@
 // Package openapi reads docs/openapi.yaml for the tests that compare it with the code and with
 // the previous release. It understands only the parts of OpenAPI that this file uses, and validates
-// nothing: "make openapi-test" runs schemathesis for that. It starts no goroutine.
+// nothing: "make release-check STEPS=clients" runs schemathesis for that. It starts no goroutine.
 package openapi
 
 import (

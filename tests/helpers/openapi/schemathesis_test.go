@@ -1,5 +1,3 @@
-//go:build schemathesis
-
 package openapi
 
 import (
@@ -13,9 +11,9 @@ import (
 )
 
 // Schemathesis makes valid and invalid requests from the file, sends them to a real agent, and
-// compares the answers with the file. "make openapi-test" runs this, and names the program.
+// compares the answers with the file. "make release-check STEPS=clients" runs this, and names the program.
 func TestAgentFollowsTheFile(t *testing.T) {
-	needs.Slow(t)
+	needs.Only(t, "protocols")
 	root, err := filepath.Abs("../../..")
 	if err != nil {
 		t.Fatal(err)

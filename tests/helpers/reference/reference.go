@@ -1,7 +1,7 @@
 // Package reference writes the reference page of a command from the command itself, so
 // that the page always says the same as --help. It is for the tests of cmd/internal/cli and
 // cmd/internal/sidecar. They fail if a page in docs/ differs from what this package would write
-// now. "make reference" runs the same tests, but lets them write the pages.
+// now. "make generate" runs the same tests, but lets them write the pages.
 //
 // The same commands and flags always give the same text. The package does not check
 // that the text is true. It starts no goroutine.
@@ -42,10 +42,10 @@ func Fresh(path, want string) error {
 	}
 	got, err := os.ReadFile(path)
 	if err != nil {
-		return fmt.Errorf("%w; make reference writes it", err)
+		return fmt.Errorf("%w; make generate writes it", err)
 	}
 	if string(got) != want {
-		return fmt.Errorf("%s is stale: make reference", path)
+		return fmt.Errorf("%s is stale: make generate", path)
 	}
 	return nil
 }
@@ -53,7 +53,7 @@ func Fresh(path, want string) error {
 // Markdown returns the page for root and all its subcommands.
 func (p Page) Markdown(root *cobra.Command) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# %s\n\n<!-- written by make reference from the program's own help -->\n\n%s\n\n", root.Name(), strings.TrimSpace(p.Intro))
+	fmt.Fprintf(&b, "# %s\n\n<!-- written by make generate from the program's own help -->\n\n%s\n\n", root.Name(), strings.TrimSpace(p.Intro))
 	p.command(&b, root)
 	return strings.TrimRight(b.String(), "\n") + "\n"
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/tests/helpers/mutant"
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // holes has the mutants that open a hole which a release had.
@@ -28,6 +29,7 @@ var holes = []string{
 
 // Random schedules must find each of them. With the fix, the same schedule must pass.
 func TestKnownHolesAreFound(t *testing.T) {
+	needs.Only(t, "holes")
 	root, err := filepath.Abs("../../..")
 	must(err)
 	all, err := mutant.Read(root)

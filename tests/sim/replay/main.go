@@ -1,7 +1,7 @@
 // Command replay runs random schedules of package sim. Each seed runs in a process of its
 // own. For every seed that fails, the command prints how to repeat the same run, event by
 // event. tests/sim/README.md says on what that depends. It is normally called by the
-// Makefile's targets sim, soak, replay and minimise.
+// Makefile's targets sim and replay.
 package main
 
 import (

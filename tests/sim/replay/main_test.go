@@ -7,6 +7,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	needs.SlowPackage(m)
+	needs.OnlyPackage(m, "simulation")
 	m.Run()
 }

@@ -1,4 +1,4 @@
-// Standin takes the place of raftlock-sidecar in "make tenant-test", so that the clients' own tests
+// Standin takes the place of raftlock-sidecar in "make release-check STEPS=clients", so that the clients' own tests
 // use a tenant's sidecar. For --dev, it starts a server, and then becomes a tenant's sidecar with the
 // sockets and flags that were asked for. The server dies with it. Any other command line goes to
 // the real program, which is raftlock-sidecar.real in the same directory.

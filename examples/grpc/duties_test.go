@@ -1,8 +1,6 @@
-//go:build linux && release
+//go:build linux
 
 package main
-
-// "make grpc-test" adds these cases to those of main_test.go.
 
 import (
 	"os/exec"
