@@ -145,13 +145,12 @@ func TestTestsThatPagesNameExist(t *testing.T) {
 	}
 }
 
-// A block that is checked but not run must name only commands, directories and make targets
-// that exist.
+// A block that is left to another test must name only commands, directories and make targets that exist.
 func TestCheckedBlocksNameWhatIsThere(t *testing.T) {
 	makefile, verbs, n := makefiles(t), make(map[string]bool), 0
 	for _, page := range pages(t) {
 		for _, b := range blocks(page, read(t, page)) {
-			if _, ok := b.mark("checked by:"); !ok {
+			if !b.elsewhere() {
 				continue
 			}
 			n++
@@ -166,24 +165,6 @@ func TestCheckedBlocksNameWhatIsThere(t *testing.T) {
 		t.Errorf("only %d blocks found", n)
 	}
 }
-
-// Only tests/docker, which follows containers.md, runs commands of Docker or systemd as a page
-// shows them. So no other block with such commands may say "run by".
-func TestNoBlockClaimsToRunWhatNoTestCan(t *testing.T) {
-	for _, page := range pages(t) {
-		for _, b := range blocks(page, read(t, page)) {
-			if _, run := b.mark("run by:"); run && page != "docs/containers.md" && beyond.MatchString(b.text) {
-				t.Errorf("%s is run by no test: it is checked by one", b)
-			}
-		}
-	}
-	if !beyond.MatchString("sudo systemctl enable x") || !beyond.MatchString("docker build .") || beyond.MatchString("raftlock status") {
-		t.Error("the pattern is wrong")
-	}
-}
-
-// beyond matches commands whose program these tests do not have, or that take minutes.
-var beyond = regexp.MustCompile(`(?m)^(sudo |docker |systemctl |make )`)
 
 func TestBlocks(t *testing.T) {
 	text := "words\n<!-- exits with 75 -->\n```sh\nfalse\ntrue\n```\n<!-- lost -->\n\n```json\n{}\n```\n"

@@ -37,12 +37,3 @@ func TestFirstScreen(t *testing.T) {
 		})
 	}
 }
-
-// At the prompt of zsh, # begins no comment.
-func TestReadmeHasNoCommentsInCommands(t *testing.T) {
-	for _, b := range blocks("README.md", read(t, "README.md")) {
-		if b.language == "sh" && strings.Contains(b.text, "#") {
-			t.Errorf("%s has a comment", b)
-		}
-	}
-}

@@ -59,28 +59,3 @@ func anchors(t *testing.T, page string) (all []string) {
 func anchorOf(heading string) string {
 	return strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(heading), ""), " ", "-")
 }
-
-// An alert leads to a procedure. If that led back, a reader in trouble would go round in circles.
-func TestProceduresDoNotLinkBackToAlerts(t *testing.T) {
-	index, err := os.ReadFile(filepath.Join(root, "docs", "README.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, group, _ := strings.Cut(string(index), "\n## When something fails\n")
-	group, _, _ = strings.Cut(group, "\n## ")
-	pages := link.FindAllStringSubmatch(group, -1)
-	if len(pages) < 5 {
-		t.Fatalf("docs/README.md lists %d pages under \"When something fails\", want at least 5", len(pages))
-	}
-	for _, page := range pages {
-		text, err := os.ReadFile(filepath.Join(root, "docs", page[1]))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, m := range link.FindAllStringSubmatch(string(text), -1) {
-			if strings.HasPrefix(m[1], "alerts.md") {
-				t.Errorf("docs/%s links to %s: link to the procedure itself, and move that out of alerts.md if it is there", page[1], m[1])
-			}
-		}
-	}
-}

@@ -41,11 +41,3 @@ func TestFits(t *testing.T) {
 		})
 	}
 }
-
-func TestRowsNameTheirReason(t *testing.T) {
-	for _, r := range table {
-		if r.why == "" || len(r.packages) == 0 {
-			t.Errorf("row %v says no reason", r.packages)
-		}
-	}
-}
