@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/handshakelimit"
 	"github.com/raftlock/raftlock/internal/typed"
-	"github.com/raftlock/raftlock/internal/undecided"
 )
 
 const (
@@ -77,7 +77,7 @@ type Config struct {
 	// answers, but does not belong to this cluster.
 	ErrForeign error
 	// Gate limits the incoming handshakes. If it is nil, the pool has one of its own.
-	Gate *undecided.Gate
+	Gate *handshakelimit.Gate
 
 	Log *slog.Logger
 	// Reports returns whether to log joins, leaves and failures at level info instead of debug.

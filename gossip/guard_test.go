@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
 
-	"github.com/raftlock/raftlock/internal/undecided"
+	"github.com/raftlock/raftlock/internal/handshakelimit"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -338,7 +338,7 @@ func TestCrowdAtTheGossipPort(t *testing.T) {
 	var log journal
 	const slots = 128
 	cfg := guarded("a", &log, newTestGuard(false, key1))
-	cfg.Gate = undecided.NewGate(4*slots, nil)
+	cfg.Gate = handshakelimit.NewGate(4*slots, nil)
 	a := run(t, cfg)
 	var crowd []net.Conn
 	for range 2 * slots {

@@ -12,9 +12,9 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/raftlock/raftlock/internal/handshakelimit"
 	"github.com/raftlock/raftlock/internal/mtu"
 	"github.com/raftlock/raftlock/internal/telemetry/key"
-	"github.com/raftlock/raftlock/internal/undecided"
 )
 
 const (
@@ -46,7 +46,7 @@ type transport struct {
 
 	packets chan *memberlist.Packet
 	streams chan net.Conn
-	gate    *undecided.Gate
+	gate    *handshakelimit.Gate
 	// joinErrors maps a join address to the error of its dial, or to one that shows another cluster.
 	// takeJoinError removes the entry.
 	joinErrors sync.Map
@@ -61,7 +61,7 @@ var _ memberlist.NodeAwareTransport = (*transport)(nil)
 func newTransport(running context.Context, sockets sockets, p *Pool) *transport {
 	return &transport{
 		sockets: sockets, guard: p.guard, isForeign: p.isForeign, plaintext: p.getsPlaintext, log: p.log, running: running,
-		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), gate: cmp.Or(p.cfg.Gate, undecided.NewGate(0, nil)),
+		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), gate: cmp.Or(p.cfg.Gate, handshakelimit.NewGate(0, nil)),
 		closing: make(chan struct{}),
 	}
 }
@@ -76,7 +76,7 @@ func (t *transport) start() {
 	})
 	t.work.Go(func() {
 		next := func() (net.Conn, error) { return t.sockets.acceptStream(t.log) }
-		_ = t.gate.Admit(admitting, next, func(h *undecided.Handshake) { // it fails only at Shutdown
+		_ = t.gate.Admit(admitting, next, func(h *handshakelimit.Handshake) { // it fails only at Shutdown
 			t.work.Go(func() { t.accept(h, h.Done) })
 		})
 	})

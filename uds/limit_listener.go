@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/raftlock/raftlock/internal/undecided"
+	"github.com/raftlock/raftlock/internal/handshakelimit"
 )
 
 // LimitListener returns a listener that has at most limit connections open. It refuses further clients as
@@ -18,7 +18,7 @@ import (
 func LimitListener(l net.Listener, limit int, log *slog.Logger, refused func(rpc, reason string)) net.Listener {
 	return &limitListener{
 		Listener: l, log: log, count: refused, slots: make(chan struct{}, limit),
-		refused: undecided.New(refusalsMax), notServed: rate.Sometimes{Interval: time.Second},
+		refused: handshakelimit.New(refusalsMax), notServed: rate.Sometimes{Interval: time.Second},
 	}
 }
 
@@ -30,7 +30,7 @@ type limitListener struct {
 	slots     chan struct{} // has an element for each open connection
 
 	mu       sync.Mutex // keeps a refusal from beginning while Close waits
-	refused  *undecided.Conns
+	refused  *handshakelimit.Conns
 	refusing sync.WaitGroup
 }
 

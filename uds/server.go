@@ -23,8 +23,8 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/reflection"
 
+	"github.com/raftlock/raftlock/internal/handshakelimit"
 	"github.com/raftlock/raftlock/internal/sleep"
-	"github.com/raftlock/raftlock/internal/undecided"
 )
 
 // The server pings its clients, because the kernel reports that a process died, but
@@ -214,7 +214,7 @@ func (s *Server) Run(ctx context.Context) error {
 	running.Go(func() { _ = s.http.Serve(forHTTP) })
 	s.log.Info("serving", "socket", s.Addr(), "kernel", s.config.Kernel)
 
-	refused := undecided.New(refusalsMax)
+	refused := handshakelimit.New(refusalsMax)
 	err = s.accept(ctx, func(n net.Conn, after uint64) {
 		c, err := s.identify(n, after, watching)
 		if err == nil {

@@ -33,11 +33,11 @@ import (
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/gossip"
+	"github.com/raftlock/raftlock/internal/handshakelimit"
 	"github.com/raftlock/raftlock/internal/mtu"
 	"github.com/raftlock/raftlock/internal/storage"
 	"github.com/raftlock/raftlock/internal/telemetry/key"
 	"github.com/raftlock/raftlock/internal/typed"
-	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/uds"
 	"github.com/raftlock/raftlock/uds/httpapi"
 )
@@ -215,7 +215,7 @@ func (d *Daemon) openAgent() error {
 		return err
 	}
 	peerAddress := d.opt.Advertised(d.peer.Addr().(*net.TCPAddr).Port)
-	handshakes := undecided.NewGate(uds.DescriptorsMax(), d.log)
+	handshakes := handshakelimit.NewGate(uds.DescriptorsMax(), d.log)
 	if d.pool, err = d.newPool(peerAddress, incarnation, handshakes); err != nil {
 		return err
 	}

@@ -14,8 +14,8 @@ import (
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
+	"github.com/raftlock/raftlock/internal/handshakelimit"
 	"github.com/raftlock/raftlock/internal/telemetry/key"
-	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/uds"
 	"github.com/raftlock/raftlock/uds/httpapi"
 	"github.com/raftlock/raftlock/uds/limit"
@@ -85,7 +85,7 @@ func serverOf(l net.Listener, handler http.Handler, log *slog.Logger, refused fu
 // restarted.
 func metricsServerOf(l net.Listener, handler http.Handler, log *slog.Logger) *httpServer {
 	s := newHTTPServer(l, handler, log)
-	open, count := undecided.New(metricsConnections), s.server.ConnState
+	open, count := handshakelimit.New(metricsConnections), s.server.ConnState
 	s.server.ConnState = func(conn net.Conn, state http.ConnState) {
 		switch state {
 		case http.StateNew:

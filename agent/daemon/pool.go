@@ -10,10 +10,10 @@ import (
 	"github.com/raftlock/raftlock/agent/trust"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/gossip"
-	"github.com/raftlock/raftlock/internal/undecided"
+	"github.com/raftlock/raftlock/internal/handshakelimit"
 )
 
-func (d *Daemon) newPool(address string, incarnation uint64, handshakes *undecided.Gate) (*gossip.Pool, error) {
+func (d *Daemon) newPool(address string, incarnation uint64, handshakes *handshakelimit.Gate) (*gossip.Pool, error) {
 	cfg := gossip.DefaultConfig()
 	cfg.Name, cfg.Incarnation = d.opt.Name, incarnation
 	cfg.Bind, cfg.Advertise, cfg.Port = d.opt.Bind, d.opt.Advertise, d.opt.GossipPort

@@ -16,9 +16,9 @@ import (
 	"github.com/raftlock/raftlock/agent/daemon/options"
 	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/agent/trust"
+	"github.com/raftlock/raftlock/internal/handshakelimit"
 	"github.com/raftlock/raftlock/internal/mtu"
 	"github.com/raftlock/raftlock/internal/telemetry/key"
-	"github.com/raftlock/raftlock/internal/undecided"
 	"github.com/raftlock/raftlock/uds"
 )
 
@@ -86,7 +86,7 @@ func (d *Daemon) serveTenants(ctx context.Context) error {
 		updating.Go(func() { _ = run(ctx) }) // they return only nil
 	}
 	d.log.Info("serving tenants", key.Address, d.tenants.Address)
-	logins := undecided.NewLoginGate(uds.DescriptorsMax(), d.log)
+	logins := handshakelimit.NewLoginGate(uds.DescriptorsMax(), d.log)
 	return link.ServeTenants(ctx, d.tenants.listener, logins, d.tenants.secure, d.agent)
 }
 

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/handshakelimit"
 	"github.com/raftlock/raftlock/internal/sleep"
-	"github.com/raftlock/raftlock/internal/undecided"
 )
 
 // Protocol is the first four bytes of a Raft connection, and says what the connection carries.
@@ -77,14 +77,14 @@ func readName(conn io.Reader) (string, error) {
 
 // Mux shares one listener between Raft, gRPC and detours. It authenticates the peer, and then routes the
 // connection by its first four bytes. It closes connections that time out before that, and Raft
-// connections meant for another server. An undecided.Gate limits the connections that are still
+// connections meant for another server. A handshakelimit.Gate limits the connections that are still
 // unidentified.
 type Mux struct {
 	listener net.Listener
 	server   string
 	secure   func(net.Conn) (net.Conn, error)
 	links    *protocolListener
-	gate     *undecided.Gate
+	gate     *handshakelimit.Gate
 	relay    *relay // nil: it relays nothing
 
 	mu    sync.Mutex                     // guards the rest
@@ -103,7 +103,7 @@ func NewMux(listener net.Listener, server string, secure func(net.Conn) (net.Con
 		secure = func(conn net.Conn) (net.Conn, error) { return conn, nil }
 	}
 	m := &Mux{
-		listener: listener, server: server, secure: secure, gate: undecided.NewGate(0, nil),
+		listener: listener, server: server, secure: secure, gate: handshakelimit.NewGate(0, nil),
 		links: newProtocolListener(listener.Addr()), raft: make(map[Protocol]*protocolListener),
 	}
 	// Register both protocols. Their listeners stay closed until a Raft server starts.
@@ -113,7 +113,7 @@ func NewMux(listener net.Listener, server string, secure func(net.Conn) (net.Con
 }
 
 // UseGate replaces the Mux's own Gate, which knows no limit of descriptors. Call it before Run.
-func (m *Mux) UseGate(gate *undecided.Gate) { m.gate = gate }
+func (m *Mux) UseGate(gate *handshakelimit.Gate) { m.gate = gate }
 
 // Raft returns a new listener for the connections that DialRaft made with a protocol. The protocol
 // and the server id have already been read from them. The Raft server takes new listeners each time
@@ -171,7 +171,7 @@ func (m *Mux) Run(ctx context.Context) error {
 
 func (m *Mux) accept(ctx context.Context, running *sync.WaitGroup) error {
 	next := func() (net.Conn, error) { return accept(ctx, m.listener) }
-	err := m.gate.Admit(ctx, next, func(h *undecided.Handshake) {
+	err := m.gate.Admit(ctx, next, func(h *handshakelimit.Handshake) {
 		running.Go(func() { m.route(ctx, h, h.Done) })
 	})
 	return fmt.Errorf("accept a connection on the peer port: %w", err)

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftlock/raftlock/internal/undecided"
+	"github.com/raftlock/raftlock/internal/handshakelimit"
 )
 
 // muxed runs a Mux at address "a" of n. stop ends the Mux and waits until it has ended.
@@ -114,7 +114,7 @@ func TestMuxCrowd(t *testing.T) {
 	bubble(t, func(t *testing.T, n *testNet, _ *Client) {
 		const slots = 8
 		m := NewMux(n.listen("a"), "s", nil)
-		m.UseGate(undecided.NewGate(4*slots, nil))
+		m.UseGate(handshakelimit.NewGate(4*slots, nil))
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { _ = m.Run(ctx) })
@@ -364,7 +364,7 @@ func TestMuxEnds(t *testing.T) {
 			t.Errorf("Accept: %v", err)
 		}
 		if !closedByPeer(silent) {
-			t.Error("an undecided one is left")
+			t.Error("a connection is still in its handshake")
 		}
 	})
 	broken := brokenListener{err: errors.New("broken")}

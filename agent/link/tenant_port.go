@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/link/linkpb"
-	"github.com/raftlock/raftlock/internal/undecided"
+	"github.com/raftlock/raftlock/internal/handshakelimit"
 )
 
 // LoginTimeout is how long the TLS handshake and the login may take. It is long, because after an election all
@@ -43,7 +43,7 @@ func RemoteAddress(conn TenantConn) string {
 //
 // secure wraps each connection. It must leave the handshake to the first Read, and the Close of its result must not
 // block. A connection holds a slot of gate until its Welcome.
-func ServeTenants(ctx context.Context, listener net.Listener, gate *undecided.Gate, secure func(net.Conn) net.Conn,
+func ServeTenants(ctx context.Context, listener net.Listener, gate *handshakelimit.Gate, secure func(net.Conn) net.Conn,
 	handler TenantHandler,
 ) error {
 	ctx, cancel := context.WithCancel(ctx)
@@ -55,7 +55,7 @@ func ServeTenants(ctx context.Context, listener net.Listener, gate *undecided.Ga
 		_ = listener.Close()
 	})
 	next := func() (net.Conn, error) { return accept(ctx, listener) }
-	err := gate.Admit(ctx, next, func(h *undecided.Handshake) {
+	err := gate.Admit(ctx, next, func(h *handshakelimit.Handshake) {
 		running.Go(func() { serveTenant(ctx, secure(h), sync.OnceFunc(h.Done), handler) })
 	})
 	if ctx.Err() != nil {

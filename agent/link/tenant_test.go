@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftlock/raftlock/agent/link/linkpb"
-	"github.com/raftlock/raftlock/internal/undecided"
+	"github.com/raftlock/raftlock/internal/handshakelimit"
 )
 
 // tenantPort accepts the token "good", and hands the links to the test.
@@ -41,7 +41,7 @@ func withTenantPort(t *testing.T, test func(*testing.T, tenantPort)) {
 		listener := p.listen("port")
 		var serving sync.WaitGroup
 		serving.Go(func() {
-			if err := ServeTenants(t.Context(), listener, undecided.NewLoginGate(0, nil), plaintext, p); err != nil {
+			if err := ServeTenants(t.Context(), listener, handshakelimit.NewLoginGate(0, nil), plaintext, p); err != nil {
 				t.Errorf("ServeTenants: %v", err)
 			}
 		})
@@ -155,7 +155,7 @@ func TestTenantPortWithFewDescriptors(t *testing.T) {
 		listener := p.listen("port")
 		var serving sync.WaitGroup
 		serving.Go(func() {
-			_ = ServeTenants(t.Context(), listener, undecided.NewLoginGate(descriptors, nil), plaintext, p)
+			_ = ServeTenants(t.Context(), listener, handshakelimit.NewLoginGate(descriptors, nil), plaintext, p)
 		})
 		t.Cleanup(serving.Wait)
 		began := time.Now()

@@ -12,10 +12,10 @@ import (
 	"sync"
 
 	"github.com/raftlock/raftlock/internal/filewatch"
+	"github.com/raftlock/raftlock/internal/handshakelimit"
 	"github.com/raftlock/raftlock/internal/telemetry/key"
 	"github.com/raftlock/raftlock/internal/throttle"
 	"github.com/raftlock/raftlock/internal/typed"
-	"github.com/raftlock/raftlock/internal/undecided"
 )
 
 // Config says which agents are accepted. The comments name the flags of raftlock-sidecar.
@@ -61,7 +61,7 @@ type Guard struct {
 	// refusals has the recently logged refusals, so that they are not logged again.
 	refusals throttle.Lines
 	// largeProofs has the incoming handshakes that have exceeded smallProofMax.
-	largeProofs *undecided.Conns
+	largeProofs *handshakelimit.Conns
 
 	mu          sync.Mutex // guards the rest
 	keys        []clusterKey
@@ -80,7 +80,7 @@ func Open(c Config) (*Guard, error) {
 	g := &Guard{config: c, log: c.Log, plaintext: c.Plaintext, changed: make(chan struct{}), connections: map[*provedConn]struct{}{}}
 	g.failedDials = map[string]string{}
 	g.refusals.Interval = refusalLogInterval
-	g.largeProofs = undecided.New(largeProofsMax)
+	g.largeProofs = handshakelimit.New(largeProofsMax)
 	g.log = cmp.Or(g.log, slog.New(slog.DiscardHandler))
 	mistakes := c.missing()
 	var err error

@@ -72,9 +72,9 @@ func TestLimitsPageIsTheCode(t *testing.T) {
 		"JSON lines that the client has not read":                            size("agent/local/lines/conn.go", "unsentBytesMax"),
 		"file that `raftlock tenant hash`":                                   size("cmd/internal/cli/tenant.go", "tenantFileBytesMax"),
 		"path of a socket":                                                   count("uds/os_native.go", "pathBytesMax") + " bytes",
-		"handshakes at the peer and gossip ports":                            count("internal/undecided/gate.go", "slotsMax") + ", or a quarter",
+		"handshakes at the peer and gossip ports":                            count("internal/handshakelimit/gate.go", "slotsMax") + ", or a quarter",
 		"handshakes that are sending a certificate":                          count("agent/trust/unproved.go", "largeProofsMax"),
-		"logins at the tenants":                                              count("internal/undecided/gate.go", "loginsMax") + ", or a quarter",
+		"logins at the tenants":                                              count("internal/handshakelimit/gate.go", "loginsMax") + ", or a quarter",
 	}
 	_, limits, _ := strings.Cut(read(t, limitsPage), "\n## Locks\n") // the table above that has measurements
 	_, handshakes, _ := strings.Cut(read(t, "agent/link/README.md"), "\n## Limits on handshakes\n")

@@ -1,9 +1,9 @@
-// Package undecided limits the number of connections that have not completed their handshake or
+// Package handshakelimit limits the number of connections that have not completed their handshake or
 // authentication. The peer and gossip ports share a Gate, which makes new connections wait, and the tenants' port has
 // another. The metrics port uses Conns, which closes the oldest, and so do the Unix sockets for the connections that
 // they refuse.
 // Package trust uses Conns for the handshakes that send large certificates.
-package undecided
+package handshakelimit
 
 import (
 	"net"

@@ -1,4 +1,4 @@
-package undecided
+package handshakelimit
 
 import (
 	"context"
