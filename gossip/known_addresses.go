@@ -58,7 +58,8 @@ func (k *knownAddresses) isDown(t target, at netip.AddrPort) bool {
 }
 
 // review returns the addresses at which the view has members, and whether the lookup has failed or another address is
-// down. It forgets that a member has answered, so its address is down as soon as the member is gone.
+// down. It clears the recorded answer at each member's address. So when that member leaves the view, the address
+// counts as down at once, without another dial.
 func (k *knownAddresses) review(t target, v *view) (members []netip.AddrPort, down bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

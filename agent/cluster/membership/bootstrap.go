@@ -344,7 +344,7 @@ func join(r *record, clusterID string) bool {
 		return false
 	}
 	if r.Listed = r.mayStart(clusterID); !r.Listed {
-		r.promise(nil) // a forgotten promise has left its mark
+		r.promise(nil) // resets the directory's version, which a canceled promise may have raised
 	}
 	r.Cluster = clusterID
 	return true

@@ -45,6 +45,9 @@ func unkillableError(left []descendant) error {
 }
 
 // heldRun is one held lock and its job. Only the goroutine that runs warden.hold uses it.
+//
+// Two things advance independently. The command runs, ends (endedAt), and may leave processes behind.
+// The job is left alone, gets SIGTERM (killAt is set), and gets SIGKILL (killed).
 type heldRun struct {
 	*warden
 	lock *raftlock.Lock
@@ -62,19 +65,24 @@ type heldRun struct {
 
 	lateSignals []syscall.Signal // the user signals that the runner got during the wait for leftovers
 
-	cause              error          // why the command was stopped; nil if it was not
-	interruptedBy      syscall.Signal // the last termination signal that the runner got
-	interruptedAt      time.Duration  // when it did
-	endDaemons         bool           // the job was stopped or interrupted, so its daemons must end too
-	othersDue          bool           // stop signalled only the command; the others get SIGTERM when it exits
-	gone               bool           // the lock is lost, and may have another holder already
-	killed             bool
-	endForwarded       bool // a termination signal was passed on
-	endConfirmed       bool // the runner has reported all signals from before the command's end
-	leftoversNamed     bool // the user was told which leftovers keep the lock
-	leftoversCut       bool // cause has stopped awaited leftovers, and not the command
-	unkillableReported bool // the user was told that killed processes do not end
-	warned             bool // a warning about failed renewals is pending or printed
+	// Why and how the job is ended.
+	cause        error // why the command was stopped; nil if it was not
+	leftoversCut bool  // cause has stopped awaited leftovers, and not the command
+	endDaemons   bool  // the job was stopped or interrupted, so its daemons must end too
+	othersDue    bool  // stop signalled only the command; the others get SIGTERM when it exits
+	gone         bool  // the lock is lost, and may have another holder already
+	killed       bool  // the job has got SIGKILL
+
+	// What the runner has reported.
+	interruptedBy syscall.Signal // the last termination signal that the runner got
+	interruptedAt time.Duration  // when it did
+	endForwarded  bool           // a termination signal was passed on
+	endConfirmed  bool           // the runner has reported all signals from before the command's end
+
+	// What the user was told, so that no message is repeated.
+	leftoversNamed     bool // which leftovers keep the lock
+	unkillableReported bool // that killed processes do not end
+	warned             bool // that renewals fail; the warning may still be pending
 
 	cancelWarning context.CancelFunc // cancels that warning, if it is not printed yet
 }
