@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -66,18 +67,7 @@ func (i *image) run(t *testing.T, variables ...string) *container {
 
 func (c *container) until(what string, ask func() error) {
 	c.t.Helper()
-	over := time.After(patience)
-	for {
-		err := ask()
-		if err == nil {
-			return
-		}
-		select {
-		case <-over:
-			c.t.Fatalf("not in time: %s: %v", what, err)
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
+	devagent.Until(c.t, patience, what, ask)
 }
 
 // exec runs a program of the image in the container, as "docker exec" does.

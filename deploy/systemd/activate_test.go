@@ -9,8 +9,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
-	"time"
 
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -19,39 +19,21 @@ import (
 func TestSocketActivate(t *testing.T) {
 	needs.Long(t)
 	needs.Programs(t, "systemd-socket-activate")
-	dir, bin := t.TempDir(), build(t)
+	dir := t.TempDir()
 	path := filepath.Join(dir, "app.sock")
 	cmd := exec.Command("systemd-socket-activate", "--listen="+path, "--fdname=app",
 		filepath.Join(bin, "raftlock-sidecar"), "--dev", "--dev-dir", filepath.Join(dir, "dev"), "--gossip-port", "0", "--peer-port", "0")
 	cmd.Env = append(os.Environ(), "RAFTLOCK_NAME=activated")
-	log, err := os.Create(filepath.Join(dir, "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = log.Close() }()
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	}()
-	over := time.After(patience)
-	for err := errors.New("not asked"); err != nil; {
-		select {
-		case <-over:
-			said, _ := os.ReadFile(log.Name())
-			t.Fatalf("%v\n%s", err, said)
-		case <-time.After(20 * time.Millisecond):
+	devagent.Run(t, cmd)
+	devagent.Until(t, patience, "the agent answers", func() error {
+		if _, err := net.Dial("unix", path); err != nil {
+			return err
 		}
-		if _, err = net.Dial("unix", path); err == nil {
-			var out []byte
-			if out, err = exec.Command(filepath.Join(bin, "raftlock"), "--socket", path, "status").CombinedOutput(); err != nil {
-				err = fmt.Errorf("%w: %s", err, out)
-			}
+		if out, err := exec.Command(filepath.Join(bin, "raftlock"), "--socket", path, "status").CombinedOutput(); err != nil {
+			return fmt.Errorf("%w: %s", err, out)
 		}
-	}
+		return nil
+	})
 	if _, err := os.Stat(filepath.Join(dir, "dev", "raftlock.sock")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("it made a socket of its own as well: %v", err)
 	}

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -29,42 +30,22 @@ type host struct {
 	pid int // systemd's, here
 }
 
-// programs are this tree's, as they ship: made once, into a directory of TestMain's.
-var programs = sync.OnceValue(func() error {
-	for program, pkg := range map[string]string{"raftlock-sidecar": "./cmd/sidecar", "raftlock": "./cmd/raftlock"} {
-		cmd := exec.Command("go", "build", "-buildvcs=false", "-trimpath", "-o", filepath.Join(bin, program), pkg)
-		cmd.Dir, cmd.Env = "../..", append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("build %s: %w: %s", program, err, out)
-		}
-	}
-	return nil
-})
+var must = devagent.Must
 
-// bin is where programs puts them.
+// bin is the directory with the programs, or with links to them.
 var bin string
 
 func TestMain(m *testing.M) {
 	needs.SlowPackage(m)
-	os.Exit(withBin(m.Run))
+	os.Exit(devagent.Main(m, "../..", &bin))
 }
 
-func withBin(run func() int) int {
-	var err error
-	if bin, err = os.MkdirTemp("", "raftlock-bin"); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer func() { _ = os.RemoveAll(bin) }()
-	return run()
-}
-
-func build(t *testing.T) (dir string) {
+// programs returns the directory with the programs themselves. Links would lead nowhere on the booted host.
+func programs(t *testing.T) (dir string) {
 	t.Helper()
-	if err := programs(); err != nil {
-		t.Fatal(err)
-	}
-	return bin
+	program, err := filepath.EvalSymlinks(filepath.Join(bin, "raftlock"))
+	must(t, err)
+	return filepath.Dir(program)
 }
 
 // boot starts a host. env has variables for testdata/boot.sh.
@@ -77,17 +58,13 @@ func boot(t *testing.T, env ...string) *host {
 func bootUntil(t *testing.T, unit string, env ...string) *host {
 	t.Helper()
 	tree, err := filepath.Abs("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var said bytes.Buffer
-	cmd := exec.Command("testdata/boot.sh", tree, build(t))
+	cmd := exec.Command("testdata/boot.sh", tree, programs(t))
 	cmd.Env = append(os.Environ(), env...)
 	cmd.Stdout, cmd.Stderr = &said, &said
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, cmd.Start())
 	ended := make(chan struct{})
 	go func() {
 		_ = cmd.Wait() // its end is the test's doing, or is noticed by it
@@ -141,18 +118,7 @@ func (h *host) ended() error {
 
 func (h *host) until(what string, ask func() error) {
 	h.t.Helper()
-	over := time.After(patience)
-	for {
-		err := ask()
-		if err == nil {
-			return
-		}
-		select {
-		case <-over:
-			h.t.Fatalf("not in time: %s: %v", what, err)
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
+	devagent.Until(h.t, patience, what, ask)
 }
 
 func (h *host) command(args ...string) *exec.Cmd {
@@ -174,9 +140,7 @@ func (h *host) run(args ...string) (string, error) {
 func (h *host) must(args ...string) string {
 	h.t.Helper()
 	out, err := h.run(args...)
-	if err != nil {
-		h.t.Fatal(err)
-	}
+	must(h.t, err)
 	return out
 }
 
@@ -328,9 +292,7 @@ func (h *host) sandbox(t *testing.T) {
 func (h *host) hold(t *testing.T, lock string) {
 	t.Helper()
 	cmd := h.command(as("raftlock", "raftlock", "run", "--ttl", "30s", lock, "--", "sleep", "600")...)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
@@ -359,9 +321,7 @@ func (h *host) token(lock string) (string, error) {
 func (h *host) restart(t *testing.T) {
 	h.hold(t, "kept")
 	before, err := h.token("kept")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	end := h.hammer()
 	const restarts = 3
 	var took time.Duration

@@ -17,9 +17,7 @@ import (
 func blockWith(t *testing.T, page, text string) string {
 	t.Helper()
 	content, err := os.ReadFile("../../docs/" + page)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, block := range markdown.Blocks(string(content)) {
 		if strings.Contains(block.Text, text) {
 			return strings.ReplaceAll(block.Text, "sudo ", "")
@@ -33,9 +31,7 @@ func blockWith(t *testing.T, page, text string) string {
 func commandWith(t *testing.T, page, text string) string {
 	t.Helper()
 	content, err := os.ReadFile("../../docs/" + page)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	command := regexp.MustCompile("`(?:sudo )?(systemctl [^`\n]*" + regexp.QuoteMeta(text) + "[^`\n]*)`").FindSubmatch(content)
 	if command == nil {
 		t.Fatalf("%s has no command with %q", page, text)
@@ -117,9 +113,7 @@ func TestSocketInAContainer(t *testing.T) {
 	h.must(shell(strings.Replace(block("--group-add"), "docker run", "/mnt/tree/deploy/systemd/testdata/container.sh", 1))...)
 	h.await(`waiters: +1`, "raftlock", "get", "gate")
 	token, err := h.token("contained")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if got := h.must("find", "/run/container/run", "!", "-type", "d"); got != "/run/container/run/raftlock/raftlock.sock" {
 		t.Errorf("the container sees %q", got)
 	}

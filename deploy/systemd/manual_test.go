@@ -29,9 +29,7 @@ func unitsOfTheManual(t *testing.T) (dir string) {
 	var manual string
 	for _, page := range []string{"leader.md", "cron.md"} {
 		text, err := os.ReadFile("../../docs/" + page)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		manual += string(text)
 	}
 	files := map[string]string{}
@@ -53,9 +51,7 @@ func unitsOfTheManual(t *testing.T) (dir string) {
 	).Replace(files["planner.service"])
 	dir = t.TempDir()
 	for name, text := range files {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
 	}
 	return dir
 }

@@ -20,13 +20,9 @@ func copied(t *testing.T, program string) (dir string) {
 	dir = t.TempDir()
 	for _, unit := range units {
 		text, err := os.ReadFile(unit)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		text = bytes.ReplaceAll(text, []byte("/usr/bin/raftlock-sidecar"), []byte(program))
-		if err := os.WriteFile(filepath.Join(dir, unit), text, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(filepath.Join(dir, unit), text, 0o644))
 	}
 	return dir
 }
@@ -54,9 +50,7 @@ func TestUnitsAreUnderstood(t *testing.T) {
 // Nothing else limits the memory that a user of the socket can make the agent use.
 func TestMemoryIsLimited(t *testing.T) {
 	text, err := os.ReadFile("raftlock.service")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if !strings.Contains(string(text), "\nMemoryMax=50%\n") {
 		t.Error("raftlock.service has no MemoryMax=50%, which docs/agent.md promises")
 	}
@@ -65,16 +59,12 @@ func TestMemoryIsLimited(t *testing.T) {
 // The agent locks all of its program or nothing, so a program that outgrows the limit loses its protection.
 func TestProgramFitsTheLimitOfLockedMemory(t *testing.T) {
 	text, err := os.ReadFile("raftlock.service")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if !strings.Contains(string(text), "\nLimitMEMLOCK=64M\n") {
 		t.Error("raftlock.service has no LimitMEMLOCK=64M, which the agent's log and docs/agent.md name")
 	}
-	program, err := elf.Open(filepath.Join(build(t), "raftlock-sidecar"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	program, err := elf.Open(filepath.Join(bin, "raftlock-sidecar"))
+	must(t, err)
 	defer func() { _ = program.Close() }()
 	var size uint64
 	for _, segment := range program.Progs {

@@ -22,9 +22,7 @@ func TestBadInputChangesNothing(t *testing.T) {
 	if err == nil {
 		err = os.Symlink(bash, filepath.Join(onlyBash, "bash"))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, c := range []struct {
 		env  string
 		args []string

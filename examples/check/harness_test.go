@@ -28,6 +28,8 @@ const bound = 3 * time.Minute
 
 var bin string
 
+var must = devagent.Must
+
 func TestMain(m *testing.M) {
 	needs.SlowPackage(m)
 	devagent.FindServers()
@@ -60,9 +62,7 @@ type user struct {
 func (s *servers) user(t *testing.T, role, database string) *user {
 	u := &user{t: t, home: t.TempDir(), lock: database, table: "reports"}
 	u.env = append(s.agent.Env(), "HOME="+u.home, "TMPDIR="+u.home, "WORK=0.003", "PGHOST="+s.postgres, "PGUSER="+role, "PGDATABASE="+database)
-	if err := os.WriteFile(filepath.Join(u.home, ".psqlrc"), []byte("\\timing on\n\\set AUTOCOMMIT off\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(filepath.Join(u.home, ".psqlrc"), []byte("\\timing on\n\\set AUTOCOMMIT off\n"), 0o600))
 	return u
 }
 
@@ -89,11 +89,7 @@ func (u *user) command(name string, args ...string) *exec.Cmd {
 
 func (u *user) output(cmd *exec.Cmd) string {
 	u.t.Helper()
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		u.t.Fatalf("%v: %v\n%s", cmd.Args, err, out)
-	}
-	return strings.TrimSpace(string(out))
+	return strings.TrimSpace(devagent.Output(u.t, cmd))
 }
 
 func (u *user) sql(statements string) string {
@@ -104,11 +100,7 @@ func (u *user) sql(statements string) string {
 // await waits until a query returns true.
 func (u *user) await(query string) {
 	u.t.Helper()
-	for began := time.Now(); u.sql(query) != "t"; time.Sleep(100 * time.Millisecond) {
-		if time.Since(began) > bound {
-			u.t.Fatalf("%s is still false after %v", query, bound)
-		}
-	}
+	devagent.Await(u.t, bound, query, func() bool { return u.sql(query) == "t" })
 }
 
 const (
@@ -135,54 +127,29 @@ func (u *user) script(args ...string) *exec.Cmd {
 // A run is a command that has been started.
 type run struct {
 	*devagent.Process
-	t   *testing.T
-	cmd *exec.Cmd
-	log string
+	t *testing.T
 }
 
 func (u *user) start(cmd *exec.Cmd) *run {
 	u.t.Helper()
-	log, err := os.CreateTemp(u.home, "output")
-	if err != nil {
-		u.t.Fatal(err)
-	}
-	defer log.Close()
-	if cmd.Stderr = log; cmd.Stdout == nil {
-		cmd.Stdout = log
-	}
-	process, err := devagent.Spawn(cmd)
-	if err != nil {
-		u.t.Fatal(err)
-	}
-	u.t.Cleanup(func() { // the script stops its callers at SIGTERM
-		select {
-		case <-process.Done():
-		default:
-			process.Signal(syscall.SIGTERM)
-			select {
-			case <-process.Done():
-			case <-time.After(bound):
-				process.Kill()
-			}
+	p := devagent.Run(u.t, cmd)
+	u.t.Cleanup(func() {
+		if p.Running() {
+			p.Signal(syscall.SIGTERM) // the script stops its callers
+			p.Exits(bound)
 		}
 	})
-	return &run{Process: process, t: u.t, cmd: cmd, log: log.Name()}
+	return &run{p, u.t}
 }
 
 // want waits for the exit, checks the status and parts of the output, and returns the output.
 func (r *run) want(status int, parts ...string) string {
 	r.t.Helper()
-	select {
-	case <-r.Done():
-	case <-time.After(bound):
-		r.t.Fatalf("%v has not ended after %v", r.cmd.Args, bound)
+	if !r.Exits(bound) {
+		r.t.Fatalf("%v has not ended after %v", r.Cmd.Args, bound)
 	}
-	text, err := os.ReadFile(r.log)
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	out := string(text)
-	if got := r.cmd.ProcessState.ExitCode(); got != status {
+	out := r.Log()
+	if got := r.Cmd.ProcessState.ExitCode(); got != status {
 		r.t.Errorf("got the status %d, want %d:\n%s", got, status, out)
 	}
 	for _, part := range parts {

@@ -15,9 +15,7 @@ func TestCheckReadme(t *testing.T) {
 	needs.Only(t, "clients")
 	t.Parallel()
 	page, err := os.ReadFile("README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	u := startServers(t).emptyDatabase(t)
 	u.env = append(u.env, "PSQLRC="+os.DevNull)
 	u.output(u.command("cp", "check.sh", filepath.Join(u.home, "check.sh")))

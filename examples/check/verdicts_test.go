@@ -116,9 +116,7 @@ func TestLastItem(t *testing.T) {
 
 func TestRulesAreTheManualsHeadings(t *testing.T) {
 	page, err := os.ReadFile("../../docs/protect.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, rule := range rules {
 		if !strings.Contains(string(page), "\n## "+rule+"\n") {
 			t.Errorf("docs/protect.md has no heading %q, which the verdicts name", rule)

@@ -84,16 +84,10 @@ func TestChannelKeepsReconnecting(t *testing.T) {
 		socket := listener.Addr().String()
 		if i := slices.Index(f.command, "lock.py"); i >= 0 {
 			const script = "import grpc, lock, sys; grpc.channel_ready_future(lock.connect(sys.argv[1])).result()"
-			process, err := devagent.Spawn(exec.Command(f.command[0], append(f.command[1:i:i], "-c", script, socket)...))
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer process.Kill()
+			devagent.Run(t, exec.Command(f.command[0], append(f.command[1:i:i], "-c", script, socket)...))
 		} else {
 			conn, err := Connect(socket)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			defer conn.Close()
 			conn.Connect()
 		}

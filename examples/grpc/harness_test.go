@@ -4,6 +4,7 @@ package main
 
 import (
 	"flag"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -29,6 +30,8 @@ const (
 
 var bin string
 
+var must = devagent.Must
+
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", "5") // the tests mostly wait, so the default need not depend on the CPUs
 	needs.OnlyPackage(m, "protocols")
@@ -50,17 +53,10 @@ func pythonCommand(t *testing.T) []string {
 	generateStubs.Do(func() {
 		protos, _ := filepath.Glob(root + "/api/raftlock/v1/*.proto")
 		args := []string{"-m", "grpc_tools.protoc", "-I", root, "--python_out", bin, "--grpc_python_out", bin}
-		mustRun(t, exec.Command(python, append(args, protos...)...))
-		mustRun(t, exec.Command(command[0], append(command[1:], "--help")...)) // fills the cache
+		devagent.Output(t, exec.Command(python, append(args, protos...)...))
+		devagent.Output(t, exec.Command(command[0], append(command[1:], "--help")...)) // fills the cache
 	})
 	return command
-}
-
-func mustRun(t *testing.T, cmd *exec.Cmd) {
-	t.Helper()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %v\n%s", cmd, err, out)
-	}
 }
 
 // A fixture is one client, with a cluster of its own.
@@ -101,20 +97,9 @@ func (f *fixture) start(socket string, ttl time.Duration, flags ...string) *prog
 			args = append(args, name, value)
 		}
 	}
-	out, err := os.CreateTemp(f.cluster.Dir, "output")
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	defer out.Close()
 	cmd := exec.Command(args[0], append(args[1:], lockName)...)
 	cmd.Env = append(os.Environ(), "RAFTLOCK_SOCKET="+socket)
-	cmd.Stdout, cmd.Stderr = out, out
-	process, err := devagent.Spawn(cmd)
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	f.t.Cleanup(process.Kill)
-	return &program{Process: process, t: f.t, cmd: cmd, outputFile: out.Name()}
+	return &program{devagent.Run(f.t, cmd), f.t}
 }
 
 // holderAndWaiter starts a holder with this TTL and these flags, and a waiter at another agent.
@@ -129,26 +114,22 @@ func (f *fixture) holderAndWaiter(ttl time.Duration, flags ...string) (holder, w
 
 func (f *fixture) awaitWaiters(want uint64) {
 	f.t.Helper()
-	if !eventually(func() bool {
+	devagent.Await(f.t, waitTimeout, fmt.Sprint(want, " waiters"), func() bool {
 		info, err := f.voter.Client.Get(f.t.Context(), lockName)
 		return err == nil && info.Waiters == want
-	}) {
-		f.t.Fatalf("the lock never had %d waiters", want)
-	}
+	})
 }
 
 func (f *fixture) admin(args ...string) {
 	f.t.Helper()
-	mustRun(f.t, f.agent.Command("raftlock", append([]string{"admin", "--admin-socket", f.agent.AdminSocket}, args...)...))
+	devagent.Output(f.t, f.agent.Command("raftlock", append([]string{"admin", "--admin-socket", f.agent.AdminSocket}, args...)...))
 }
 
 // listen returns a socket on which the test stands in for an agent.
 func (f *fixture) listen() net.Listener {
 	f.t.Helper()
 	listener, err := net.Listen("unix", filepath.Join(f.cluster.Dir, "test.sock"))
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, err)
 	f.t.Cleanup(func() { _ = listener.Close() })
 	return listener
 }
@@ -175,30 +156,15 @@ func (f *fixture) proxy() string {
 	return listener.Addr().String()
 }
 
-func eventually(condition func() bool) bool {
-	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if condition() {
-			return true
-		}
-	}
-	return false
-}
-
 // A program is one run of a client.
 type program struct {
 	*devagent.Process
-	t          *testing.T
-	cmd        *exec.Cmd
-	outputFile string
+	t *testing.T
 }
 
 // lines returns the rest of each complete line of output that starts with prefix.
 func (p *program) lines(prefix string) (found []string) {
-	text, err := os.ReadFile(p.outputFile)
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(p.Log()) {
 		if rest, ok := strings.CutPrefix(line, prefix); ok && strings.HasSuffix(rest, "\n") {
 			found = append(found, strings.TrimSpace(rest))
 		}
@@ -209,9 +175,7 @@ func (p *program) lines(prefix string) (found []string) {
 func (p *program) numbers(prefix string) (found []uint64) {
 	for _, text := range p.lines(prefix) {
 		n, err := strconv.ParseUint(text, 10, 64)
-		if err != nil {
-			p.t.Fatal(err)
-		}
+		must(p.t, err)
 		found = append(found, n)
 	}
 	return found
@@ -230,24 +194,20 @@ func (p *program) awaitHeld() {
 
 func (p *program) awaitHeldAfter(clock uint64) {
 	p.t.Helper()
-	if !eventually(func() bool {
+	devagent.Await(p.t, waitTimeout, "the client holds the lock", func() bool {
 		return slices.ContainsFunc(p.numbers("held at"), func(at uint64) bool { return at > clock })
-	}) {
-		p.t.Fatalf("the client does not hold the lock: %q", p.tail())
-	}
+	})
 }
 
 // awaitExit expects this exit status, and one line that starts with prefix. It returns the rest of the line.
 func (p *program) awaitExit(status int, prefix string) string {
 	p.t.Helper()
-	select {
-	case <-p.Done():
-	case <-time.After(waitTimeout):
+	if !p.Exits(waitTimeout) {
 		p.t.Errorf("the client still runs, want %q: %q", prefix, p.tail())
 		return ""
 	}
 	found := p.lines(prefix)
-	if got := p.cmd.ProcessState.ExitCode(); got != status || len(found) != 1 {
+	if got := p.Cmd.ProcessState.ExitCode(); got != status || len(found) != 1 {
 		p.t.Fatalf("exit status %d after %q, want %d after %q", got, p.tail(), status, prefix)
 	}
 	p.t.Log(prefix, found[0])

@@ -54,7 +54,7 @@ func (h host) tellsEverybody(why string) {
 	h.cli("run --try x -- true", 75, why)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	if _, err := h.client.Session(ctx); !errors.Is(err, raftlock.ErrRateLimited) || !strings.Contains(err.Error(), why) {
+	if _, err := h.Client.Session(ctx); !errors.Is(err, raftlock.ErrRateLimited) || !strings.Contains(err.Error(), why) {
 		t.Errorf("Go: %v", err)
 	}
 	t.Run("Python", func(t *testing.T) {
@@ -75,7 +75,7 @@ for call in client.status, lambda: client.lock("x", timeout=2):
 
 func TestLeakedConnections(t *testing.T) {
 	t.Parallel()
-	h := at(t, devagent.Start(t, withFiles(t, 256)))
+	h := host{devagent.Start(t, withFiles(t, 256)), t}
 	const limit = 256 / 4 * 3 / 4
 	var leaked []net.Conn
 	for n := 0; len(leaked) < limit; n++ {
@@ -92,7 +92,7 @@ func TestLeakedConnections(t *testing.T) {
 
 func TestOutOfDescriptors(t *testing.T) {
 	t.Parallel()
-	h := at(t, devagent.Start(t, bin))
+	h := host{devagent.Start(t, bin), t}
 	conn, _ := h.hello(0)
 	raw, err := conn.SyscallConn()
 	must(t, err)

@@ -32,28 +32,15 @@ var user = fmt.Sprintf("uid:%d@h3", os.Geteuid())
 // host is an agent with its operator.
 type host struct {
 	*devagent.Agent
-	t      *testing.T
-	client *raftlock.Client
+	t *testing.T
 }
 
 func start(t *testing.T) host {
 	t.Parallel()
-	return at(t, devagent.Start(t, bin, "--name", "h3"))
+	return host{devagent.Start(t, bin, "--name", "h3"), t}
 }
 
-func at(t *testing.T, a *devagent.Agent) host {
-	client, err := raftlock.NewClient(raftlock.WithSocket(a.Socket), raftlock.WithGrace(0))
-	must(t, err)
-	t.Cleanup(func() { _ = client.Close() })
-	return host{a, t, client}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = devagent.Must
 
 // cli runs raftlock with the words of line. It has to exit with code, and to print what pattern
 // matches. In a pattern, a space stands for any number of spaces.
@@ -74,7 +61,7 @@ func (h host) abandon(prefix, owner string, n int) {
 	for first := range atOnce {
 		all.Go(func() {
 			for i := first; i < n; i += atOnce {
-				if _, err := h.client.Acquire(h.t.Context(), raftlock.PlainAcquire{Lock: fmt.Sprint(prefix, i), Owner: owner, TTL: 24 * time.Hour}); err != nil {
+				if _, err := h.Client.Acquire(h.t.Context(), raftlock.PlainAcquire{Lock: fmt.Sprint(prefix, i), Owner: owner, TTL: 24 * time.Hour}); err != nil {
 					h.t.Error(err)
 					return
 				}
@@ -89,7 +76,7 @@ func TestAbandonedLocks(t *testing.T) {
 	h.abandon("order/", "job-7", 1200) // more than a page
 	token := h.cli("acquire cron --owner job-8 --hold-at-least 1h", 0, "")
 	h.cli("release cron --token "+token, 0, "")
-	session, err := h.client.Session(t.Context(), raftlock.WithTTL(time.Hour))
+	session, err := h.Client.Session(t.Context(), raftlock.WithTTL(time.Hour))
 	must(t, err)
 	defer session.Close(context.Background())
 	_, err = session.Lock(t.Context(), "order/live")
@@ -127,16 +114,9 @@ func TestWaiterSaysHowLong(t *testing.T) {
 	h := start(t)
 	h.cli("acquire busy --owner first --ttl 1h", 0, "")
 	devagent.Run(t, h.Command("raftlock", "acquire", "busy", "--owner", "second", "--wait", "1h"))
-	for limit, poll := time.After(patience), time.Tick(100*time.Millisecond); ; {
-		if strings.Contains(h.cli("get busy", 0, ""), "1: second, user "+user+", has waited at least ") {
-			return
-		}
-		select {
-		case <-poll:
-		case <-limit:
-			t.Fatal(h.cli("get busy", 0, ""))
-		}
-	}
+	devagent.Await(t, patience, "the waiter, with its time", func() bool {
+		return strings.Contains(h.cli("get busy", 0, ""), "1: second, user "+user+", has waited at least ")
+	})
 }
 
 func TestLockedOutUser(t *testing.T) {

@@ -40,12 +40,8 @@ func newProject(t *testing.T, dir string) project {
 func (p project) write(name, text string) {
 	p.t.Helper()
 	path := filepath.Join(p.dir, name)
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		p.t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, os.MkdirAll(filepath.Dir(path), 0o755))
+	must(p.t, os.WriteFile(path, []byte(text), 0o644))
 }
 
 // run returns the output of a command, which has to succeed and to exit by itself.
@@ -55,11 +51,7 @@ func (p project) run(args ...string) string {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir, cmd.Env, cmd.WaitDelay = p.dir, p.agent.Env(), time.Second
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		p.t.Fatalf("%s: %v\n%s", args, err, out)
-	}
-	return string(out)
+	return devagent.Output(p.t, cmd)
 }
 
 func (p project) expect(pattern string, args ...string) {
@@ -80,16 +72,4 @@ const (
 	job    = `^running the job with token \d+\n$`
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func needsBuilt(t *testing.T, client, missing string) {
-	t.Helper()
-	if _, err := os.Stat(filepath.Join(root, ".bin", "drivers", client)); err != nil {
-		needs.LeaveOut(t, missing)
-	}
-}
+var must = devagent.Must

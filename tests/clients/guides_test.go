@@ -112,11 +112,11 @@ func loseLock(r reader, s section) {
 	}
 	p.Signal(syscall.SIGSTOP)
 	r.hold("import")
-	before := len(p.output())
+	before := len(p.Log())
 	p.Signal(syscall.SIGCONT)
 	p.exits(1, e.output...)
 	// The pause may have come between the check of the token and its step.
-	if late := p.output()[before:]; strings.Count(late, "importing") > 1 {
+	if late := p.Log()[before:]; strings.Count(late, "importing") > 1 {
 		r.t.Errorf("the program went on after its lock was lost:\n%s", late)
 	}
 }
@@ -145,8 +145,8 @@ func electLeader(r reader, s section) {
 	second := r.startWaiting(e, "planner")
 	first.Kill()
 	second.prints(e.output...)
-	if !strings.Contains(second.output(), "a step failed") {
-		r.t.Errorf("the second leader did not report its failed step:\n%s", second.output())
+	if !strings.Contains(second.Log(), "a step failed") {
+		r.t.Errorf("the second leader did not report its failed step:\n%s", second.Log())
 	}
 	if second.token() <= first.token() {
 		r.t.Errorf("the second leader has token %d, want more than %d", second.token(), first.token())
@@ -191,7 +191,7 @@ func TestWorkThatHangs(t *testing.T) {
 	r.hold("planner")
 	select {
 	case <-p.Done():
-		t.Errorf("the lock is free only because the program has exited:\n%s", p.output())
+		t.Errorf("the lock is free only because the program has exited:\n%s", p.Log())
 	default:
 	}
 }

@@ -69,7 +69,7 @@ func (s shop) send(item int, key string) (gets func(status int)) {
 	return func(status int) {
 		s.t.Helper()
 		if got := <-answer; !strings.HasPrefix(got, fmt.Sprint(status, " ")) {
-			s.t.Fatalf("the order %q of item %d got %q, want %d:\n%s", key, item, got, status, s.output())
+			s.t.Fatalf("the order %q of item %d got %q, want %d:\n%s", key, item, got, status, s.Log())
 		}
 	}
 }

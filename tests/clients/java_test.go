@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -17,7 +18,7 @@ const noPerfData = "-XX:-UsePerfData"
 
 func needsMaven(t *testing.T) {
 	needs.Long(t)
-	needsBuilt(t, "java", "Java (make java-driver)")
+	devagent.NeedsDriver(t, root, "java")
 }
 
 // maven returns a command that uses the Makefile's repository, in which our jar is installed.
@@ -55,9 +56,7 @@ func TestJavaPackage(t *testing.T) {
 	needsMaven(t)
 	p := newProject(t, t.TempDir())
 	ours, err := os.ReadFile(filepath.Join(root, "sdk", "java", "pom.xml"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	install := readSection(t, guide("java"), "Install")
 	// With the same plugins, nothing more is downloaded.
 	settings := regexp.MustCompile(`(?s)<properties>.*</properties>|<build>.*</build>`).FindAllString(string(ours), -1)

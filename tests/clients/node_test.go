@@ -7,12 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 var nodeSDK = filepath.Join(root, "sdk", "node")
 
-func needsNode(t *testing.T) { needsBuilt(t, "node", "Node.js (make node-driver)") }
+func needsNode(t *testing.T) { devagent.NeedsDriver(t, root, "node") }
 
 // newNodeProject returns an application that has installed the client's archive, as the README says.
 func newNodeProject(t *testing.T) project {
@@ -92,9 +93,7 @@ func TestNodeWithOtherTools(t *testing.T) {
 	clone := filepath.Join(t.TempDir(), "node")
 	for _, file := range strings.Fields(p.run("sh", "-c", `cd "$0" && ls *.json src/*`, nodeSDK)) {
 		text, err := os.ReadFile(filepath.Join(nodeSDK, file))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		project{t: t, dir: clone}.write(file, string(text))
 	}
 	p.write("package.json", "{}")

@@ -98,7 +98,7 @@ func wantThreePeriods(first, second program, period time.Duration) {
 	t.Helper()
 	var runs [][]string
 	first.await("a third run on either host", func() bool {
-		runs = printedRun.FindAllStringSubmatch(first.output()+second.output(), -1)
+		runs = printedRun.FindAllStringSubmatch(first.Log()+second.Log(), -1)
 		return len(runs) >= 3
 	})
 	seen := map[int64]bool{}
@@ -107,7 +107,7 @@ func wantThreePeriods(first, second program, period time.Duration) {
 		must(t, err)
 		number := (millis + 100) / period.Milliseconds() // a timer can fire a little early
 		if seen[number] {
-			t.Fatalf("the job ran twice in one period; the first host:\n%s\nthe second:\n%s", first.output(), second.output())
+			t.Fatalf("the job ran twice in one period; the first host:\n%s\nthe second:\n%s", first.Log(), second.Log())
 		}
 		seen[number] = true
 	}

@@ -41,10 +41,7 @@ func newReader(t *testing.T, l language) reader {
 	must(t, os.Mkdir(r.dir, 0o755))
 	must(t, os.Symlink(root, filepath.Join(parent, "raftlock")))
 	r.edits = append(r.edits, "~/", r.agent.Home+"/", "$PWD/../raftlock/bin", bin)
-	var err error
-	r.rival, err = raftlock.NewClient(raftlock.WithSocket(r.agent.Socket), raftlock.WithGrace(0))
-	must(t, err)
-	t.Cleanup(func() { _ = r.rival.Close() })
+	r.rival = r.agent.Client
 	return r
 }
 
@@ -91,7 +88,7 @@ func (r reader) startWaiting(e example, name string) program {
 	r.t.Helper()
 	p := r.start(e)
 	p.await("a wait for "+name, func() bool { return r.get(name).Waiters == 1 })
-	if out := p.output(); out != "" {
+	if out := p.Log(); out != "" {
 		r.t.Fatalf("%s has printed this without the lock:\n%s", e.command, out)
 	}
 	return p

@@ -77,15 +77,15 @@ func jobOutlastsAnOutage(p project, command ...string) {
 	forwarder.Kill()
 	time.Sleep(12 * time.Second) // longer than the default TTL
 	forwarder.Restart(t)
-	tries := strings.Count(second.output(), "tried")
+	tries := strings.Count(second.Log(), "tried")
 	second.await("two more tries", func() bool {
-		output := second.output()
+		output := second.Log()
 		if strings.Contains(output, running) {
-			t.Fatalf("a second copy runs beside the first, which has printed:\n%s", first.output())
+			t.Fatalf("a second copy runs beside the first, which has printed:\n%s", first.Log())
 		}
 		return strings.Count(output, "tried") >= tries+2
 	})
 
 	p.write("finish", "")
-	first.await("the next run on either host", func() bool { return strings.Count(first.output()+second.output(), running) > 1 })
+	first.await("the next run on either host", func() bool { return strings.Count(first.Log()+second.Log(), running) > 1 })
 }

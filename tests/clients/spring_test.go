@@ -22,9 +22,7 @@ func TestSpring(t *testing.T) {
 	needs.Only(t, "clients")
 	t.Setenv("RAFTLOCK_SIDECAR", filepath.Join(bin, "raftlock-sidecar"))
 	p := project{t: t, dir: t.TempDir(), agent: &devagent.Agent{}}
-	if err := os.CopyFS(p.dir, os.DirFS("testdata/spring")); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.CopyFS(p.dir, os.DirFS("testdata/spring")))
 	jobs := readSection(t, "docs/spring.md", "ShedLock").code("java")
 	jobs = replace(t, jobs, `class Jobs \{`, "$0"+readSection(t, "sdk/java/SPRING.md", "ShedLock without Boot's scheduler").code("java"))
 	p.write("Jobs.java", replace(t, jobs, `\*/\d+`, "*/5"))
@@ -47,7 +45,7 @@ func TestSpring(t *testing.T) {
 		if s.count(s.second, "^start") > 0 {
 			t.Fatal("a second task has started beside the first")
 		}
-		s.first.process.Signal(syscall.SIGTERM)
+		s.first.Signal(syscall.SIGTERM)
 		s.await(s.second, "^start", 1)
 	})
 
@@ -63,29 +61,22 @@ func TestSpring(t *testing.T) {
 		leader := s.awaitLeader(2)
 		client := s.agent.Client()
 		before, err := client.Get(t.Context(), "billing/planner")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		s.revoke("billing/planner")
 		s.await(leader, "^stop", s.count(leader, "^start"))
 		if after, err := client.Get(t.Context(), "billing/planner"); err != nil || after.Token != before.Token {
 			t.Fatalf("the lock was free before the leader had stopped: %+v, %v", after, err)
 		}
-		s.awaitLeader(3).process.Signal(syscall.SIGTERM)
+		s.awaitLeader(3).Signal(syscall.SIGTERM)
 		s.awaitLeader(4)
 	})
-}
-
-type jvm struct {
-	process *devagent.Process
-	output  string // the file
 }
 
 // springPair is two instances of an application. The first one has got the lock.
 type springPair struct {
 	t             *testing.T
 	agent         *raftlocktest.Agent
-	first, second jvm
+	first, second *devagent.Process
 }
 
 func startSpring(t *testing.T, classPath, configuration string) *springPair {
@@ -98,24 +89,10 @@ func startSpring(t *testing.T, classPath, configuration string) *springPair {
 	return s
 }
 
-func (s *springPair) start(classPath, configuration string) jvm {
-	output, err := os.CreateTemp(s.t.TempDir(), "")
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	defer func() { _ = output.Close() }()
+func (s *springPair) start(classPath, configuration string) *devagent.Process {
 	cmd := exec.Command("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classPath, "App", configuration)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "RAFTLOCK_SOCKET="+s.agent.Socket), output, output
-	process, err := devagent.Spawn(cmd)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	s.t.Cleanup(func() {
-		process.Kill()
-		text, _ := os.ReadFile(output.Name())
-		s.t.Logf("a JVM said:\n%s", text)
-	})
-	return jvm{process, output.Name()}
+	cmd.Env = append(os.Environ(), "RAFTLOCK_SOCKET="+s.agent.Socket)
+	return devagent.Run(s.t, cmd)
 }
 
 func (s *springPair) outage() {
@@ -129,34 +106,21 @@ func (s *springPair) revoke(lock string) {
 	admin.run(filepath.Join(bin, "raftlock"), "admin", "force-release", lock)
 }
 
-func (s *springPair) count(in jvm, line string) int {
-	text, err := os.ReadFile(in.output)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return len(regexp.MustCompile("(?m)"+line).FindAll(text, -1))
+func (s *springPair) count(in *devagent.Process, line string) int {
+	return len(regexp.MustCompile("(?m)"+line).FindAllString(in.Log(), -1))
 }
 
-func (s *springPair) await(in jvm, line string, times int) {
+func (s *springPair) await(in *devagent.Process, line string, times int) {
 	s.t.Helper()
-	s.until(fmt.Sprintf("%d lines with %q", times, line), func() bool { return s.count(in, line) >= times })
+	devagent.Await(s.t, patience, fmt.Sprintf("%d lines with %q", times, line), func() bool { return s.count(in, line) >= times })
 }
 
 // awaitLeader waits until this many terms have begun, and returns the JVM that leads.
-func (s *springPair) awaitLeader(terms int) jvm {
+func (s *springPair) awaitLeader(terms int) *devagent.Process {
 	s.t.Helper()
-	s.until(fmt.Sprint("term ", terms), func() bool { return s.count(s.first, "^start")+s.count(s.second, "^start") >= terms })
+	devagent.Await(s.t, patience, fmt.Sprint("term ", terms), func() bool { return s.count(s.first, "^start")+s.count(s.second, "^start") >= terms })
 	if s.count(s.first, "^start") > s.count(s.first, "^stop") {
 		return s.first
 	}
 	return s.second
-}
-
-func (s *springPair) until(what string, happened func() bool) {
-	s.t.Helper()
-	for began := time.Now(); !happened(); time.Sleep(50 * time.Millisecond) {
-		if time.Since(began) > 3*time.Minute {
-			s.t.Fatalf("waited in vain for %s", what)
-		}
-	}
 }

@@ -46,12 +46,12 @@ func TestSpringBoot(t *testing.T) {
 					}
 				}
 			}
-			output := busy.output()
+			output := busy.Log()
 			if all, boots := strings.Count(output, "mail in "), strings.Count(output, "mail in task-"); all == 0 || boots != all {
 				t.Errorf("Boot's executor ran %d of %d @Async calls", boots, all)
 			}
 			if t.Failed() {
-				t.Logf("the idle instance:\n%s\nthe busy one:\n%s", idle.output(), output)
+				t.Logf("the idle instance:\n%s\nthe busy one:\n%s", idle.Log(), output)
 			}
 		})
 	}
@@ -72,7 +72,7 @@ func buildBootApplication(p project, boot, shedLock string) string {
 
 // noted returns how often an instance has begun a task in these seconds of the clock.
 func noted(instance program, task string, from, seconds int64) (n int) {
-	for _, match := range regexp.MustCompile(task+` at (\d+)\n`).FindAllStringSubmatch(instance.output(), -1) {
+	for _, match := range regexp.MustCompile(task+` at (\d+)\n`).FindAllStringSubmatch(instance.Log(), -1) {
 		at, err := strconv.ParseInt(match[1], 10, 64)
 		must(instance.t, err)
 		if from <= at && at < from+seconds {

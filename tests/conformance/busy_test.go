@@ -5,14 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 func busyScenarios(t *testing.T) []scenario {
 	chosen, err := choose("busy application")
-	if err != nil {
-		t.Fatal(err)
-	}
+	devagent.Must(t, err)
 	return chosen
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/internal/sleep"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -82,9 +83,7 @@ func TestContention(t *testing.T) {
 	for end := time.Now().Add(*contendFor); kills < 3 || time.Now().Before(end); kills++ {
 		sleep.For(ctx, time.Second)
 		leader, _, err := c.roles(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
+		devagent.Must(t, err)
 		var holder volunteer
 		select {
 		case holder = <-volunteers:
@@ -100,9 +99,7 @@ func TestContention(t *testing.T) {
 		}
 		victim.Kill()
 		sleep.For(ctx, down)
-		if err := victim.Start(ctx); err != nil {
-			t.Fatal(err)
-		}
+		devagent.Must(t, victim.Start(ctx))
 		close(holder.done)
 		allWork()
 	}

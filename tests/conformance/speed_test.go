@@ -28,9 +28,7 @@ const warmUp = 500
 func BenchmarkAcquire(b *testing.B) {
 	c := newCluster(b)
 	_, follower, err := c.roles(b.Context())
-	if err != nil {
-		b.Fatal(err)
-	}
+	devagent.Must(b, err)
 	drivers := map[string]*driver{}
 	for _, client := range compared {
 		drivers[client] = openDriver(b, c, client, follower)
@@ -68,13 +66,9 @@ func BenchmarkKilledHolder(b *testing.B) {
 	c := newCluster(b)
 	ctx := b.Context()
 	leader, follower, err := c.roles(ctx)
-	if err != nil {
-		b.Fatal(err)
-	}
+	devagent.Must(b, err)
 	waiter, err := raftlock.NewSession(ctx, raftlock.WithSocket(leader.Socket), raftlock.WithGrace(0))
-	if err != nil {
-		b.Fatal(err)
-	}
+	devagent.Must(b, err)
 	defer func() { _ = waiter.Close(ctx) }()
 	times := map[string][]time.Duration{}
 	for b.Loop() {
@@ -95,9 +89,7 @@ func BenchmarkKilledHolder(b *testing.B) {
 				times[client] = append(times[client], time.Since(<-killed))
 				err = lock.Unlock(ctx)
 			}
-			if err != nil {
-				b.Fatal(err)
-			}
+			devagent.Must(b, err)
 			d.stop()
 		}
 	}
@@ -114,9 +106,7 @@ func BenchmarkCPU(b *testing.B) {
 	const batch, compiledAfter = 100, 3000
 	c := newCluster(b)
 	_, follower, err := c.roles(b.Context())
-	if err != nil {
-		b.Fatal(err)
-	}
+	devagent.Must(b, err)
 	python, env := devagent.Python(b, root)
 	redis := startRedis(b, c.Dir)
 	drivers := map[string]*driver{}
@@ -153,9 +143,7 @@ func BenchmarkCPU(b *testing.B) {
 func cpuTime(b *testing.B, d *driver) time.Duration {
 	clock := int32(^d.PID()<<3 | 2) // what clock_getcpuclockid returns on Linux
 	var used unix.Timespec
-	if err := unix.ClockGettime(clock, &used); err != nil {
-		b.Fatal(err)
-	}
+	devagent.Must(b, unix.ClockGettime(clock, &used))
 	return time.Duration(used.Nano())
 }
 
@@ -177,9 +165,7 @@ func openDriver(b *testing.B, c *cluster, client string, at *agent) *driver {
 
 func openCommand(b *testing.B, c *cluster, command []string, socket string) *driver {
 	d, err := startDriver(command, c.Dir)
-	if err != nil {
-		b.Fatal(err)
-	}
+	devagent.Must(b, err)
 	b.Cleanup(d.stop)
 	timed(b, d, "ok", "open", socket, (10 * time.Second).Milliseconds())
 	return d

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -62,7 +63,7 @@ var endings = []ending{
 	},
 	{
 		name: "forwarded-signal", clients: []string{"run"}, times: calm,
-		story: func(t *endingTrial) { t.must(t.cmd.Process.Signal(syscall.SIGTERM)) },
+		story: func(t *endingTrial) { must(t, t.cmd.Process.Signal(syscall.SIGTERM)) },
 		exit:  "3", records: asReleased,
 	},
 	{
@@ -76,7 +77,7 @@ var endings = []ending{
 	},
 	{
 		name: "kill", always: true, times: calm,
-		story: func(t *endingTrial) { t.must(t.cmd.Process.Kill()) },
+		story: func(t *endingTrial) { must(t, t.cmd.Process.Kill()) },
 		exit:  "killed", records: asExited,
 	},
 	{
@@ -177,7 +178,7 @@ var endings = []ending{
 			t.leader.Resume()
 			time.Sleep(moment)
 			t.host.Kill()
-			t.must(os.Truncate(t.auditLog, 0)) // whether the first run has written the release differs by protocol
+			must(t, os.Truncate(t.auditLog, 0)) // whether the first run has written the release differs by protocol
 			t.host.Restart(t)
 		},
 		records: asReleased,
@@ -237,7 +238,8 @@ func TestPythonEndings(t *testing.T) {
 
 func TestNodeEndings(t *testing.T) {
 	needs.Only(t, "clients")
-	needsDriver(t, "node", "Node.js (make node-driver)")
+	needs.Long(t)
+	devagent.NeedsDriver(t, root, "node")
 	checkEndings(t, "Node", program{args: []string{"node", "testdata/worker.mjs"}}, kind{name: "lead"})
 }
 

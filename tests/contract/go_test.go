@@ -14,6 +14,7 @@ import (
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/election"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 	"github.com/raftlock/raftlock/tests/released"
 )
@@ -24,28 +25,20 @@ const goWorkerVariable = "CONTRACT_GO_WORKER"
 func goProgram(t *testing.T, role string) program {
 	needs.Long(t)
 	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return program{args: []string{self}, env: []string{goWorkerVariable + "=" + role}}
 }
 
 // goWaiterOf compiles the waiter with a release's client.
 func goWaiterOf(t *testing.T, r released.Release) program {
 	waiter, err := os.ReadFile("go_waiter_test.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	source := r.Source(t, root)
 	main := strings.Replace(string(waiter), "package contract", "package main", 1) + "func main() { goWaiter(fromMillis(os.Args[1])) }\n"
-	if err := os.WriteFile(filepath.Join(source, "waiter.go"), []byte(main), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(filepath.Join(source, "waiter.go"), []byte(main), 0o600))
 	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-w", "waiter.go")
 	build.Dir = source
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("compile the waiter with %s: %v\n%s", r.Version, err, out)
-	}
+	devagent.Output(t, build)
 	return program{args: []string{filepath.Join(source, "waiter")}, release: r}
 }
 

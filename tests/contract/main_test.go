@@ -107,9 +107,7 @@ func runAll(t *testing.T, p program, tests map[string]func(*testing.T)) {
 		bin = r.Programs(t, root) // no scenario runs before t.Parallel has returned
 	}
 	t.Parallel()
-	if err := os.Setenv("RAFTLOCK_SIDECAR", filepath.Join(bin, "raftlock-sidecar")); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Setenv("RAFTLOCK_SIDECAR", filepath.Join(bin, "raftlock-sidecar")))
 	var running sync.WaitGroup
 	for name, test := range tests {
 		running.Go(func() {
@@ -123,9 +121,7 @@ func runAll(t *testing.T, p program, tests map[string]func(*testing.T)) {
 
 func TestPageHasTheRowsOfTheScenarios(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(root, "docs", "work.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	table := regexp.MustCompile(`(?s)## The contract\n\n.*?--- \|\n(.*?)\n\n`).FindSubmatch(page)
 	if table == nil {
 		t.Fatal("the page has no contract")

@@ -31,9 +31,7 @@ func TestPythonWaits(t *testing.T) {
 	}
 	fillCache := exec.Command(p.args[0], p.args[1], "1000") // or all scenarios would compile at once
 	fillCache.Env = append(os.Environ(), p.env...)
-	if out, err := fillCache.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	devagent.Output(t, fillCache)
 	checkWaits(t, p, pythonTable, pythonCalls, nestedCalls("nested", ""), nestedCalls("async-nested", "async-"))
 }
 

@@ -55,7 +55,7 @@ func (t *endingTrial) start(with times) {
 	c.AwaitReady(t)
 	var err error
 	t.rivalClient, err = raftlock.NewClient(raftlock.WithSocket(t.leader.Socket), raftlock.WithTTL(never), raftlock.WithLogger(slog.New(slog.DiscardHandler)))
-	t.must(err)
+	must(t, err)
 	t.Cleanup(func() { _ = t.rivalClient.Close() })
 
 	atMost := cmp.Or(with.atMost, never)
@@ -77,7 +77,7 @@ func (t *endingTrial) start(with times) {
 func (t *endingTrial) cli(args ...string) []byte {
 	t.Helper()
 	out, err := t.leader.Command("raftlock", args...).Output()
-	t.must(err)
+	must(t, err)
 	return out
 }
 
@@ -86,7 +86,7 @@ func (t *endingTrial) pause() (resume func()) {
 	pids := []int{t.worker.PID()}
 	if t.client == "run" {
 		warden, err := strconv.Atoi(t.expect("warden"))
-		t.must(err)
+		must(t, err)
 		pids = append(pids, warden)
 	}
 	signal := func(s syscall.Signal) {
@@ -103,7 +103,7 @@ func (t *endingTrial) freeze(agent *devagent.Member) {
 	agent.Pause()
 	t.await("the agent has stopped", func() bool {
 		stat, err := os.ReadFile("/proc/" + strconv.Itoa(agent.PID()) + "/stat")
-		t.must(err)
+		must(t, err)
 		return strings.Contains(string(stat), ") T ")
 	})
 }
@@ -163,7 +163,7 @@ func (t *endingTrial) loggedCauses() string {
 
 func (t *endingTrial) audited() (events []string) {
 	text, err := os.ReadFile(t.auditLog)
-	t.must(err)
+	must(t, err)
 	for line := range strings.Lines(string(text)) {
 		var e struct{ Event, Reason, Lock string }
 		if json.Unmarshal([]byte(line), &e) == nil && e.Lock == lockName {
@@ -175,14 +175,14 @@ func (t *endingTrial) audited() (events []string) {
 
 func (t *endingTrial) counted() string {
 	response, err := http.Get("http://" + t.metrics + "/metrics")
-	t.must(err)
+	must(t, err)
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
-	t.must(err)
+	must(t, err)
 	var hows []string
 	for _, m := range releaseCount.FindAllStringSubmatch(string(text), -1) {
 		n, err := strconv.Atoi(m[2])
-		t.must(err)
+		must(t, err)
 		hows = append(hows, slices.Repeat(m[1:2], n)...)
 	}
 	return strings.Join(hows, ", ")
@@ -195,7 +195,7 @@ func (t *endingTrial) history() string {
 			Ended string
 		}
 	}
-	t.must(json.Unmarshal(t.cli("history", "--json", lockName), &history))
+	must(t, json.Unmarshal(t.cli("history", "--json", lockName), &history))
 	for _, h := range history.Holds {
 		if h.Token == t.token {
 			return h.Ended

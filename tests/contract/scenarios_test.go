@@ -333,7 +333,7 @@ var scenarios = []scenario{
 		t.agent.Disconnect()
 		t.expectWarning(stillWaiting)
 		t.agent.Reconnect()
-		t.must(t.rival.Load().Unlock(t.Context()))
+		must(t, t.rival.Load().Unlock(t.Context()))
 		t.expectStart()
 		t.expectLog(stillWaiting)
 	}},
@@ -349,7 +349,7 @@ var scenarios = []scenario{
 	}},
 	{"denied", errorRow, loops, func(t *trial) {
 		policy := filepath.Join(t.TempDir(), "policy.yaml")
-		t.must(os.WriteFile(policy, []byte("rules:\n- who: anyone\n  may: [read]\n"), 0o600))
+		must(t, os.WriteFile(policy, []byte("rules:\n- who: anyone\n  may: [read]\n"), 0o600))
 		t.startAgent("--policy-file", policy)
 		t.startWorker(calm)
 		t.expect("ended")

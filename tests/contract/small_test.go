@@ -1,25 +1,16 @@
 package contract
 
 import (
-	"os"
 	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
-func needsDriver(t *testing.T, client, missing string) {
-	t.Helper()
-	needs.Long(t)
-	if _, err := os.Stat(filepath.Join(root, ".bin", "drivers", client)); err != nil {
-		needs.LeaveOut(t, missing)
-	}
-}
-
 func TestNode(t *testing.T) {
-	needsDriver(t, "node", "Node.js (make node-driver)")
+	needs.Long(t)
+	devagent.NeedsDriver(t, root, "node")
 	check(t, program{args: []string{"node", "testdata/worker.mjs"}},
 		kind{name: "lead", loop: true, lacks: []string{"resign"}},
 		kind{name: "withLock", lacks: []string{"stop", "resign"}},
@@ -29,7 +20,8 @@ func TestNode(t *testing.T) {
 }
 
 func TestNodeWaits(t *testing.T) {
-	needsDriver(t, "node", "Node.js (make node-driver)")
+	needs.Long(t)
+	devagent.NeedsDriver(t, root, "node")
 	checkWaits(t, program{args: []string{"node", "testdata/waiter.mjs"}}, nil, calls{
 		waits:     []string{"lock", "shared", "permit", "withLock"},
 		direct:    []string{"lock", "shared", "permit", "withLock"},
@@ -43,13 +35,12 @@ func TestNodeWaits(t *testing.T) {
 }
 
 func javaProgram(t *testing.T, class string) program {
-	needsDriver(t, "java", "Java (make java-driver)")
+	needs.Long(t)
+	devagent.NeedsDriver(t, root, "java")
 	classes := t.TempDir()
 	classPath := classes + ":" + devagent.JavaClassPath(t, root)
 	javac := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", classPath, "-d", classes, "testdata/"+class+".java")
-	if out, err := javac.CombinedOutput(); err != nil {
-		t.Fatalf("javac: %v\n%s", err, out)
-	}
+	devagent.Output(t, javac)
 	return program{args: []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-cp", classPath, class}}
 }
 

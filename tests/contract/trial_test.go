@@ -104,10 +104,10 @@ func (t *trial) spawn(socket string, args ...string) {
 	cmd.Stdout, cmd.Stderr = &t.events, &t.log
 	var err error
 	t.commands, err = cmd.StdinPipe()
-	t.must(err)
+	must(t, err)
 	t.cmd, t.began, t.seen = cmd, time.Now(), map[string]int{}
 	t.worker, err = devagent.Spawn(cmd)
-	t.must(err)
+	must(t, err)
 	t.Cleanup(func() {
 		t.worker.Kill()
 		if t.Failed() {
@@ -140,7 +140,7 @@ func (t *trial) startStandby(with times) {
 	t.Helper()
 	t.startAgent()
 	lock, err := t.rivalClient.Lock(t.Context(), lockName)
-	t.must(err)
+	must(t, err)
 	t.rival.Store(lock)
 	t.startWorker(with)
 	t.await("the worker waits", t.somebodyWaits)
@@ -148,7 +148,7 @@ func (t *trial) startStandby(with times) {
 
 func (t *trial) somebodyWaits() bool {
 	info, err := t.rivalClient.Get(t.Context(), lockName)
-	t.must(err)
+	must(t, err)
 	return info.Waiters > 0
 }
 
@@ -158,9 +158,7 @@ func (t *trial) revoke() {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, filepath.Join(bin, "raftlock"), "admin", "force-release", lockName)
 	cmd.Env = append(os.Environ(), "RAFTLOCK_ADMIN_SOCKET="+t.agent.AdminSocket)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("force-release: %v\n%s", err, out)
-	}
+	devagent.Output(t, cmd)
 }
 
 // send returns a time at which the worker did not have the command yet.
@@ -168,7 +166,7 @@ func (t *trial) send(command string) time.Time {
 	t.Helper()
 	before := time.Now()
 	_, err := fmt.Fprintln(t.commands, command)
-	t.must(err)
+	must(t, err)
 	return before
 }
 
@@ -285,7 +283,7 @@ func (t *trial) expectNextTerm() {
 		t.expect("ended")
 		return
 	}
-	t.must(t.rival.Load().Unlock(t.Context()))
+	must(t, t.rival.Load().Unlock(t.Context()))
 	t.expectStart()
 }
 
@@ -293,7 +291,7 @@ func (t *trial) expectNextTerm() {
 // lock is free.
 func (t *trial) finishLateWork() {
 	t.Helper()
-	t.must(t.rival.Load().Unlock(t.Context()))
+	must(t, t.rival.Load().Unlock(t.Context()))
 	t.expectNo("start")
 	t.finishWork()
 	t.expectNextTerm()
@@ -332,19 +330,13 @@ func (t *trial) expectLog(phrase string, allowed ...string) {
 
 func (t *trial) await(what string, happened func() bool) {
 	t.Helper()
-	for began := time.Now(); !happened(); time.Sleep(50 * time.Millisecond) {
-		if failed := t.printed("error"); len(failed) > 0 {
+	devagent.Await(t, patience, what, func() bool {
+		done := happened()
+		if failed := t.printed("error"); !done && len(failed) > 0 {
 			t.Fatalf("waited until %s, but it printed %q", what, failed)
 		}
-		if time.Since(began) > patience {
-			t.Fatalf("waited in vain until %s", what)
-		}
-	}
+		return done
+	})
 }
 
-func (t *trial) must(err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = devagent.Must

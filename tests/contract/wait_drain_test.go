@@ -18,9 +18,7 @@ func (t *waitTrial) drain() {
 		return slices.Contains(steadfast, name)
 	})
 	admin := func(args ...string) {
-		if out, err := agent.Command("raftlock", append([]string{"admin", "drain"}, args...)...).CombinedOutput(); err != nil {
-			t.Fatalf("drain %q: %v\n%s", args, err, out)
-		}
+		devagent.Output(t, agent.Command("raftlock", append([]string{"admin", "drain"}, args...)...))
 	}
 	for round := range 2 {
 		admin()

@@ -71,7 +71,7 @@ func (t *waitTrial) expectHolderNamed() {
 			continue
 		}
 		token, err := lock.Token()
-		t.must(err)
+		must(t, err)
 		if _, message := t.lastTimeout(lock.Name()); !strings.Contains(message, fmt.Sprintf("with token %d", token)) {
 			t.Errorf("%s: %q does not name the holder with token %d", lock.Name(), message, token)
 		}

@@ -189,7 +189,7 @@ func (t *waitTrial) connect(rival, waiter string, ttl time.Duration) {
 	var err error
 	t.rivalClient, err = raftlock.NewClient(raftlock.WithSocket(rival), raftlock.WithTTL(never),
 		raftlock.WithLogger(slog.New(slog.DiscardHandler)))
-	t.must(err)
+	must(t, err)
 	t.Cleanup(func() { _ = t.rivalClient.Close() })
 	t.spawn(waiter, millis(ttl))
 }
@@ -198,7 +198,7 @@ func (t *waitTrial) connect(rival, waiter string, ttl time.Duration) {
 func (t *waitTrial) pause() {
 	t.worker.Signal(syscall.SIGSTOP)
 	_, err := syscall.Wait4(t.worker.PID(), nil, syscall.WUNTRACED, nil)
-	t.must(err)
+	must(t, err)
 }
 
 func (t *waitTrial) restart(signal syscall.Signal) {
@@ -244,13 +244,13 @@ func (t *waitTrial) hold(names []string, opts ...raftlock.LockOption) {
 	defer cancel()
 	for _, name := range names {
 		lock, err := t.rivalClient.Lock(ctx, name, opts...)
-		t.must(err)
+		must(t, err)
 		t.held = append(t.held, lock)
 	}
 }
 
 func (t *waitTrial) release() {
-	t.must(raftlock.Locks(t.held).Unlock(t.Context()))
+	must(t, raftlock.Locks(t.held).Unlock(t.Context()))
 	t.held = nil
 }
 
@@ -274,11 +274,8 @@ func (t *waitTrial) expectQueuedAgain(names []string) {
 	t.awaitWaiters(names, 1)
 	t.expectOptionsKept()
 	failing := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(t.allowed(name, "ok"), "ok") })
-	for began := time.Now(); !t.allEnded(failing); time.Sleep(50 * time.Millisecond) {
-		if time.Since(began) > patience/3 {
-			t.Errorf("%q still wait, but must fail", slices.DeleteFunc(failing, t.hasEnded))
-			break
-		}
+	if !devagent.Happens(patience/3, func() bool { return t.allEnded(failing) }) {
+		t.Errorf("%q still wait, but must fail", slices.DeleteFunc(failing, t.hasEnded))
 	}
 	early := map[string]bool{}
 	for _, name := range names {

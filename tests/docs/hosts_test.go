@@ -24,11 +24,7 @@ func TestFirstStartOnHosts(t *testing.T) {
 
 func firstStart(t *testing.T, page string, n int) {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "rlh") // short: a socket's path has a bound
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := devagent.TempDir(t)
 	// All addresses of 127.0.0.0/8 are loopback. These ones are not used by any other
 	// test run.
 	pid := os.Getpid()

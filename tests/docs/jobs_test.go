@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/helpers/devagent"
@@ -27,10 +26,7 @@ func newRivals(t *testing.T, lock string) *rivals {
 	t.Helper()
 	r := &rivals{T: t, agent: devagent.Start(t, bin), lock: lock, dir: t.TempDir()}
 	r.env = append(r.agent.Env(), "SHARED="+r.dir, "HOME="+r.dir)
-	var err error
-	r.client, err = raftlock.NewClient(raftlock.WithSocket(r.agent.Socket), raftlock.WithGrace(0))
-	r.must(err)
-	t.Cleanup(func() { _ = r.client.Close() })
+	r.client = r.agent.Client
 	return r
 }
 
@@ -67,38 +63,22 @@ func (r *rivals) sh(script string) string {
 }
 
 // A rival is a job that was started.
-type rival struct {
-	*devagent.Process
-	cmd *exec.Cmd
-}
+type rival = *devagent.Process
 
 // start starts a job in its own process group.
 func (r *rivals) start(name string, cmd *exec.Cmd) rival {
 	r.Helper()
-	log, err := os.Create(filepath.Join(r.dir, name+".log"))
-	r.must(err)
-	defer log.Close()
-	cmd.Env, cmd.Stdout, cmd.Stderr = slices.Concat(r.env, cmd.Env, []string{"JOB=" + name}), log, log
-	p, err := devagent.Spawn(cmd)
-	r.must(err)
-	r.Cleanup(func() {
-		p.Kill()
-		if text, _ := os.ReadFile(log.Name()); r.Failed() {
-			r.Logf("%s said:\n%s", name, text)
-		}
-	})
-	return rival{p, cmd}
+	cmd.Env = slices.Concat(r.env, cmd.Env, []string{"JOB=" + name})
+	return devagent.Run(r, cmd)
 }
 
 // exitStatus waits for the job's first process. It returns -1 if a signal ended it.
 func (r *rivals) exitStatus(job rival) int {
 	r.Helper()
-	select {
-	case <-job.Done():
-	case <-time.After(bound):
+	if !job.Exits(bound) {
 		r.Fatalf("the job does not end: %q", r.events())
 	}
-	return job.cmd.ProcessState.ExitCode()
+	return job.Cmd.ProcessState.ExitCode()
 }
 
 func (r *rivals) wantStatus(want int, jobs ...rival) {
@@ -124,10 +104,8 @@ func (r *rivals) wantEvents(want ...string) {
 
 func (r *rivals) await(what string, done func() bool) {
 	r.Helper()
-	for began := time.Now(); !done(); time.Sleep(20 * time.Millisecond) {
-		if time.Since(began) > bound {
-			r.Fatalf("waited in vain for %s: %q", what, r.events())
-		}
+	if !devagent.Happens(bound, done) {
+		r.Fatalf("waited in vain for %s: %q", what, r.events())
 	}
 }
 

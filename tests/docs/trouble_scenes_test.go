@@ -94,14 +94,9 @@ func (s *scenes) loseQuorum() {
 // killHolder lets a Python program wait for its own lock, and kills it when another waiter has become slow too.
 func (s *scenes) killHolder(name string) string {
 	python, env := devagent.Python(s.t, root)
-	log, err := os.Create(filepath.Join(s.t.TempDir(), "log"))
-	s.must(err)
-	defer log.Close()
 	cmd := exec.Command(python, "testdata/mistakes.py", name)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(s.healthy.Env(), env...), log, log
-	program, err := devagent.Spawn(cmd)
-	s.must(err)
-	defer program.Kill()
+	cmd.Env = append(s.healthy.Env(), env...)
+	program := devagent.Run(s.t, cmd)
 	s.awaitWaiters(name, 1)
 
 	granted := make(chan error, 1)
@@ -114,23 +109,17 @@ func (s *scenes) killHolder(name string) string {
 	printed := s.shell("get " + name)
 	program.Kill()
 	s.must(<-granted)
-	warnings, err := os.ReadFile(log.Name())
-	s.must(err)
-	return printed + string(warnings)
+	return printed + program.Log()
 }
 
 func (s *scenes) awaitWaiters(name string, want uint64) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), bound)
 	defer cancel()
-	for ; ; time.Sleep(20 * time.Millisecond) {
+	devagent.Await(s.t, bound, fmt.Sprint(want, " waiters of ", name), func() bool {
 		info, err := s.healthy.Client.Get(ctx, name)
-		if err != nil {
-			s.t.Fatalf("waiting for %d waiters of %s: %v", want, name, err)
-		}
-		if info.Waiters >= want {
-			return
-		}
-	}
+		s.must(err)
+		return info.Waiters >= want
+	})
 }
 
 // shell runs raftlock with each list of arguments, and returns the output. Some of these commands are meant to fail.

@@ -103,11 +103,7 @@ type terminal struct {
 
 func newTerminal(t *testing.T) *terminal {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "rlt") // short: a socket's path has a bound
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := devagent.TempDir(t)
 	out, printed, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

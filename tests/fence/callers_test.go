@@ -45,7 +45,7 @@ func (b *blocker) queue(program string) {
 			t.Errorf("%s: %v\n%s", program, err, out)
 		}
 	})
-	await(t, "the wait of "+program, func() bool { return waiters() > before })
+	devagent.Await(t, patience, "the wait of "+program, func() bool { return waiters() > before })
 }
 
 // release returns when all callers have ended.
@@ -99,6 +99,6 @@ func (p *project) startLaggingReplica() {
 	h.Run("pg_basebackup", "--host", filepath.Dir(p.pg.Socket), "--username=admin", "--pgdata=data", "--write-recovery-conf", "--checkpoint=fast", "--no-sync")
 	devagent.Run(p.t, h.Command("postgres", "-D", "data", "-k", h.Dir, "-c", "listen_addresses=", "-c", "fsync=off", "-c", "recovery_min_apply_delay=1h"))
 	p.t.Cleanup(func() { h.Run("pg_ctl", "stop", "--pgdata=data", "--mode=immediate") }) // after a kill it would leave shared memory behind
-	await(p.t, "the replica", func() bool { return h.Command("pg_isready", "--host", h.Dir).Run() == nil })
+	devagent.Await(p.t, patience, "the replica", func() bool { return h.Command("pg_isready", "--host", h.Dir).Run() == nil })
 	p.env = append(p.env, "REPLICA="+h.Dir)
 }

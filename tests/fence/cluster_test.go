@@ -106,7 +106,7 @@ func (r running) reaches(word string) bool {
 
 // pause begins turns until one has read the counter.
 func (r running) pause(where string) {
-	await(r.t, "a read", func() bool {
+	devagent.Await(r.t, patience, "a read", func() bool {
 		r.tell(where)
 		return r.reaches("granted") && r.reaches("read")
 	})
@@ -135,7 +135,7 @@ func lostUpdates(t *testing.T, c cluster, h holder) int {
 		former.pause(where)
 		former.group.Signal(syscall.SIGSTOP)
 		if round < 2 { // the former holder wakes after the next one's write
-			await(t, "the next holder's write", func() bool { next.pause("inside"); return next.write() })
+			devagent.Await(t, patience, "the next holder's write", func() bool { next.pause("inside"); return next.write() })
 			former.group.Signal(syscall.SIGCONT)
 			former.write()
 			continue

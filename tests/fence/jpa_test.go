@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
@@ -91,10 +92,10 @@ func (p *project) startJPA(recipe, options string) (stop func()) {
 	cmd := exec.Command("bash", "-c", "exec java -Djava.io.tmpdir=$PWD "+options+" shop.App --server.address=127.0.0.1 --server.port=0 "+
 		"--spring.datasource.url='jdbc:postgresql://"+relay(p.t, p.pg.Socket)+"/postgres?user=app'")
 	cmd.Dir, cmd.Env = p.dir, p.env
-	stop = devagent.Run(p.t, cmd)
-	await(p.t, "the application", func() bool {
+	app := devagent.Run(p.t, cmd)
+	devagent.Await(p.t, patience, "the application", func() bool {
 		port, _ := os.ReadFile(filepath.Join(p.dir, "port"))
 		return len(port) > 0
 	})
-	return stop
+	return func() { app.Stop(syscall.SIGTERM) }
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // The checks of this file apply to more than one store. Each uses the test's name as its resource.
@@ -70,7 +72,7 @@ func awaitBlocked(t *testing.T, s store, n int) {
 		query = "SELECT count(*) FROM information_schema.processlist WHERE info LIKE 'UPDATE raftlock_tokens%%' AND %s <> '';"
 	}
 	admin := s.asAdmin().connect(t)
-	await(t, "blocked statements", func() bool { return admin.run(fmt.Sprintf(query, s.quote("'"+t.Name()+"'"))) == fmt.Sprint(n) })
+	devagent.Await(t, patience, "blocked statements", func() bool { return admin.run(fmt.Sprintf(query, s.quote("'"+t.Name()+"'"))) == fmt.Sprint(n) })
 }
 
 var tables atomic.Int32
@@ -126,8 +128,8 @@ func checkBusyHolder(t *testing.T, s store, level string) {
 			}
 		}()
 	}
-	await(t, "the former holder's work", func() bool { return commits.Load() > 8 })
-	await(t, "the next holder's commit", func() bool {
+	devagent.Await(t, patience, "the former holder's work", func() bool { return commits.Load() > 8 })
+	devagent.Await(t, patience, "the next holder's commit", func() bool {
 		_, err := next.do(s.begin(level) + s.fence(t.Name(), 2) + "COMMIT;")
 		if code(err) != retry {
 			must(t, err)

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // patience limits each wait. It is long, because the host may be busy.
@@ -174,20 +176,4 @@ func (c client) expect(want, statements string) {
 	}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func await(t testing.TB, what string, done func() bool) {
-	t.Helper()
-	for late, tick := time.After(patience), time.Tick(100*time.Millisecond); !done(); {
-		select {
-		case <-tick:
-		case <-late:
-			t.Fatal("timed out waiting for " + what)
-		}
-	}
-}
+var must = devagent.Must

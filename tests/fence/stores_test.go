@@ -106,7 +106,7 @@ func source(t testing.TB, of kind) string {
 // awaitAnswer returns when the store answers a statement.
 func (s store) awaitAnswer(t testing.TB, statement string) {
 	t.Helper()
-	await(t, s.Socket, func() bool {
+	devagent.Await(t, patience, s.Socket, func() bool {
 		if _, err := os.Stat(s.Socket); err != nil {
 			return false
 		}

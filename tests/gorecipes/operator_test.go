@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 const kubeconfig = `{"current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "c"}}], "clusters": [{"name": "c", "cluster": {"server": %q}}]}`
@@ -42,7 +44,7 @@ func TestControllerRuntimeRecipe(t *testing.T) {
 		"shutdown": func(s *site) {
 			a := s.leadsWhileOtherWaits("a", "b")
 			told := time.Now()
-			must(s.T, a.Process.Signal(syscall.SIGTERM))
+			must(s.T, a.Cmd.Process.Signal(syscall.SIGTERM))
 			s.exits(a, 0)
 			if worked := s.turns(2)[0].to.Sub(told); worked < 7*time.Second {
 				s.Errorf("the shutdown was not graceful: the controller stopped after %v", worked)
@@ -68,7 +70,7 @@ func TestControllerRuntimeRecipe(t *testing.T) {
 			b := s.leadsWhileOtherWaits("b", "a")
 			s.outage()
 			s.logs("a", "still waiting")
-			must(s.T, b.Process.Kill())
+			must(s.T, b.Cmd.Process.Kill())
 			s.turns(2)
 		},
 		"wrong socket": func(s *site) {
@@ -84,7 +86,7 @@ func TestControllerRuntimeRecipe(t *testing.T) {
 var oneWaiter = regexp.MustCompile(`"waiters": *1\b`)
 
 // leadsWhileOtherWaits starts two replicas, and returns the first, which leads.
-func (s *site) leadsWhileOtherWaits(first, second string) *exec.Cmd {
+func (s *site) leadsWhileOtherWaits(first, second string) *devagent.Process {
 	s.Helper()
 	leader := s.start(first)
 	s.turns(1)
@@ -113,7 +115,5 @@ func TestGoGetOfKubelockAlone(t *testing.T) {
 	app := t.TempDir()
 	cmd := exec.Command("bash", "-euc", script)
 	cmd.Env = append(os.Environ(), "APP="+app, "GIT_CONFIG_GLOBAL="+filepath.Join(app, "gitconfig"))
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	devagent.Output(t, cmd)
 }

@@ -4,10 +4,11 @@ package gorecipes
 
 import (
 	"fmt"
-	"os/exec"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 func TestGocronRecipe(t *testing.T) {
@@ -40,7 +41,7 @@ func TestGocronRecipe(t *testing.T) {
 		},
 		"shutdown": func(s *site) {
 			a := s.runsOnA("is long")
-			must(s.T, a.Process.Signal(syscall.SIGTERM))
+			must(s.T, a.Cmd.Process.Signal(syscall.SIGTERM))
 			s.exits(a, 0)
 			s.firstRunEndsAlone()
 			if next := s.turns(2)[1]; next.who != "b1" {
@@ -66,7 +67,7 @@ func TestGocronRecipe(t *testing.T) {
 }
 
 // runsOnA starts both replicas, and returns a, on which the job has begun.
-func (s *site) runsOnA(firstRun string) *exec.Cmd {
+func (s *site) runsOnA(firstRun string) *devagent.Process {
 	s.Helper()
 	a := s.start("a", "FIRST_RUN="+firstRun)
 	s.turns(1)

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -32,12 +31,7 @@ func TestMain(m *testing.M) {
 	os.Exit(devagent.Main(m, root, &bin))
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = devagent.Must
 
 func read(t *testing.T, path string) string {
 	t.Helper()
@@ -59,9 +53,7 @@ func recipe(t *testing.T, page, dir string, changes ...string) (program string) 
 	main, yours, program := filepath.Join(tmp, "main.go"), filepath.Join(tmp, "yours.go"), filepath.Join(tmp, dir)
 	must(t, os.WriteFile(main, []byte(strings.NewReplacer(changes...).Replace(blocks[i].Text)), 0o600))
 	must(t, os.WriteFile(yours, []byte(read(t, dir+"/yours.go")), 0o600))
-	if out, err := exec.Command("go", "build", "-tags=recipe", "-ldflags=-w", "-o", program, main, yours).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	devagent.Output(t, exec.Command("go", "build", "-tags=recipe", "-ldflags=-w", "-o", program, main, yours))
 	return program
 }
 
@@ -96,19 +88,6 @@ func newSite(t *testing.T, program string, env []string) *site {
 
 func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
 
-// logTo sends the output of cmd to a file, which is shown if the test fails.
-func (s *site) logTo(name string, cmd *exec.Cmd) {
-	file, err := os.Create(s.path(name))
-	must(s.T, err)
-	cmd.Stdout, cmd.Stderr = file, file
-	s.Cleanup(func() {
-		_ = file.Close()
-		if s.Failed() {
-			s.Logf("%s:\n%s", name, read(s.T, s.path(name)))
-		}
-	})
-}
-
 // command returns a command on a host. A host without an agent gets a socket that does not exist.
 func (s *site) command(host, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(s.Context(), program, args...)
@@ -121,30 +100,24 @@ func (s *site) command(host, program string, args ...string) *exec.Cmd {
 
 func (s *site) raftlock(host string, args ...string) string {
 	s.Helper()
-	out, err := s.command(host, filepath.Join(bin, "raftlock"), args...).CombinedOutput()
-	if err != nil {
-		s.Fatalf("raftlock %v: %v\n%s", args, err, out)
-	}
-	return string(out)
+	return devagent.Output(s, s.command(host, filepath.Join(bin, "raftlock"), args...))
 }
 
 // start starts the replica of a host.
-func (s *site) start(host string, env ...string) *exec.Cmd {
+func (s *site) start(host string, env ...string) *devagent.Process {
 	cmd := s.command(host, s.program)
 	cmd.Env = slices.Concat(cmd.Env, s.env, env, []string{"REPLICA=" + host, "JOURNAL=" + s.path("journal")})
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	s.logTo(host+".log", cmd)
-	must(s.T, cmd.Start())
-	s.Cleanup(func() { _ = cmd.Wait() }) // the test's context has killed it
-	return cmd
+	return devagent.Run(s, cmd)
 }
 
 // exits waits for the end of a replica, and checks its exit status.
-func (s *site) exits(replica *exec.Cmd, status int) {
+func (s *site) exits(replica *devagent.Process, status int) {
 	s.Helper()
-	defer time.AfterFunc(bound, func() { _ = replica.Process.Kill() }).Stop()
-	if err := replica.Wait(); replica.ProcessState.ExitCode() != status {
-		s.Errorf("the replica ended with %v, want status %d", err, status)
+	if !replica.Exits(bound) {
+		s.Fatalf("the replica has not ended after %v", bound)
+	}
+	if state := replica.Cmd.ProcessState; state.ExitCode() != status {
+		s.Errorf("the replica ended with %v, want status %d", state, status)
 	}
 }
 
@@ -157,11 +130,7 @@ func (s *site) outage() {
 
 func (s *site) until(what string, done func() bool) {
 	s.Helper()
-	for began := time.Now(); !done(); time.Sleep(200 * time.Millisecond) {
-		if time.Since(began) > bound {
-			s.Fatalf("this did not happen: %s", what)
-		}
-	}
+	devagent.Await(s, bound, what, done)
 }
 
 func (s *site) logs(host, text string) {

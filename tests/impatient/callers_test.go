@@ -94,9 +94,7 @@ func (c *httpCaller) release(ctx context.Context) error {
 
 func goKinds(t *testing.T, agent *devagent.Member) map[string]kind {
 	client, err := raftlock.NewClient(raftlock.WithSocket(agent.Socket), raftlock.WithGrace(0), raftlock.WithTTL(ttl))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { _ = client.Close() })
 	return map[string]kind{
 		"plain":   func(lock string) caller { return &goPlain{client: client, lock: lock} },

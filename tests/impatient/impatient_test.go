@@ -18,6 +18,8 @@ import (
 
 var bin string
 
+var must = devagent.Must
+
 func TestMain(m *testing.M) {
 	needs.SlowPackage(m)
 	os.Exit(devagent.Main(m, "../..", &bin))

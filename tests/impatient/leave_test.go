@@ -21,9 +21,7 @@ type wire struct {
 func dial(t *testing.T, agent *devagent.Member) wire {
 	t.Helper()
 	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Net: "unix", Name: agent.Socket})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	_ = conn.SetDeadline(time.Now().Add(patience))
 	return wire{conn, t}
@@ -31,18 +29,14 @@ func dial(t *testing.T, agent *devagent.Member) wire {
 
 func (w wire) send(verb string, r request) wire {
 	w.t.Helper()
-	if err := r.to(w.t.Context(), verb).Write(w); err != nil {
-		w.t.Fatal(err)
-	}
+	must(w.t, r.to(w.t.Context(), verb).Write(w))
 	return w
 }
 
 func (w wire) token() uint64 {
 	w.t.Helper()
 	token, err := tokenOf(http.ReadResponse(bufio.NewReader(w), nil))
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	must(w.t, err)
 	return token
 }
 

@@ -26,14 +26,10 @@ func pythonKinds(t *testing.T, agent *devagent.Member) map[string]kind {
 	python, env := devagent.Python(t, "../..")
 	address := &net.UnixAddr{Net: "unix", Name: agent.Socket + ".python"}
 	listener, err := net.ListenUnix("unix", address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { _ = listener.Close() })
 	file, err := listener.File()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer file.Close()
 	cmd := exec.Command(python, "testdata/callers.py", agent.Socket, owner, fmt.Sprint(ttl.Seconds()))
 	cmd.Env, cmd.ExtraFiles = env, []*os.File{file}
@@ -47,9 +43,7 @@ func pythonKinds(t *testing.T, agent *devagent.Member) map[string]kind {
 				t.Cleanup(func() { _ = conn.Close() })
 				_, err = fmt.Fprintln(conn, name, lock)
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			return pythonCaller{conn, bufio.NewReader(conn)}
 		}
 	}

@@ -86,17 +86,17 @@ func (m *machine) story(python string, env []string) {
 		}
 	}
 
-	m.signal(syscall.SIGSTOP, pids...)
+	resume := devagent.Suspend(m, pids...)
 	m.pauseUntilDisconnected()
 	m.checkPassCannotResume(pass)
-	m.signal(syscall.SIGCONT, pids...)
+	resume()
 	allStillHold("pause")
 
-	m.signal(syscall.SIGSTOP, pids...)
-	m.agent.kill()
+	devagent.Suspend(m, pids...)
+	m.agent.Kill()
 	m.startAgent()
 	m.checkPassCannotResume(pass)
-	m.signal(syscall.SIGCONT, pids...)
+	resume()
 	allStillHold("restart")
 	m.await("all to resume", func() bool { return m.status().Sessions == uint64(len(pids)) })
 	m.finish(run)
@@ -110,36 +110,36 @@ func (m *machine) story(python string, env []string) {
 // pauseUntilDisconnected pauses the agent for 8 s. It returns when the agent's keepalive has closed the
 // connections of paused clients, after 15 s.
 func (m *machine) pauseUntilDisconnected() {
-	silent, err := net.Dial("unix", m.socket)
-	m.must(err)
+	silent, err := net.Dial("unix", m.agent.Socket)
+	must(m, err)
 	defer silent.Close()
 	defer context.AfterFunc(m.ctx, func() { _ = silent.Close() })()
 	_, err = io.WriteString(silent, http2.ClientPreface)
-	m.must(errors.Join(err, http2.NewFramer(silent, nil).WriteSettings()))
+	must(m, errors.Join(err, http2.NewFramer(silent, nil).WriteSettings()))
 	m.status() // the agent has had time to read that
-	m.signal(syscall.SIGSTOP, m.agent.Process.Pid)
+	resume := devagent.Suspend(m, m.agent.PID())
 	<-time.After(8 * time.Second)
-	m.signal(syscall.SIGCONT, m.agent.Process.Pid)
+	resume()
 	_, _ = io.Copy(io.Discard, silent)
 }
 
 // checkPassCannotResume tries to take a session away from its paused opener.
 func (m *machine) checkPassCannotResume(pass string) {
 	both, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(pass, "raftlock1."))
-	m.must(err)
-	conn, err := grpc.NewClient("unix://"+m.socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
-	m.must(err)
+	must(m, err)
+	conn, err := grpc.NewClient("unix://"+m.agent.Socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	must(m, err)
 	defer conn.Close()
 	for _, key := range [][]byte{nil, both[16:]} {
 		stream, err := api.NewRaftLockClient(conn).Session(m.ctx)
-		m.must(err)
-		m.must(stream.Send(&api.SessionRequest{Request: &api.SessionRequest_Resume{Resume: &api.Resume{
+		must(m, err)
+		must(m, stream.Send(&api.SessionRequest{Request: &api.SessionRequest_Resume{Resume: &api.Resume{
 			Session: both[:16], Secret: both[16:], Seq: 100, ProcessKey: key,
 		}}}))
 		var answer *api.SessionResponse
 		for answer.GetAttached() == nil {
 			answer, err = stream.Recv()
-			m.must(err)
+			must(m, err)
 		}
 		if answer.GetAttached().Reason != api.Reason_REASON_DENIED {
 			m.Fatalf("a resume with a pass was told %v", answer)
@@ -157,14 +157,14 @@ type job struct {
 func (m *machine) run(lock string) job {
 	p := m.cli("run", "--ttl", ttl.String(), lock, "--", "sh", "-c", "echo $PPID; exec cat")
 	warden, err := strconv.Atoi(p.line())
-	m.must(err)
+	must(m, err)
 	process, _ := os.FindProcess(warden) // it never fails on Linux
 	m.Cleanup(func() { _ = process.Kill() })
 	return job{p, lock, warden}
 }
 
 func (m *machine) finish(j job) {
-	m.must(errors.Join(j.input.Close(), j.Wait()))
+	must(m, errors.Join(j.input.Close(), j.Wait()))
 	m.awaitFree(j.lock)
 }
 
@@ -172,8 +172,8 @@ func (m *machine) finish(j job) {
 // lock must stay taken until the runner has cleaned up.
 func (m *machine) checkDeaths(holders map[string]*process) {
 	run := m.run("killed")
-	m.signal(syscall.SIGSTOP, run.Process.Pid)
-	m.signal(syscall.SIGKILL, run.warden)
+	resume := devagent.Suspend(m, run.Process.Pid)
+	must(m, syscall.Kill(run.warden, syscall.SIGKILL))
 	if m.kernel < pidfdOpen {
 		holders["go"].ask("shorten")
 	}
@@ -188,7 +188,7 @@ func (m *machine) checkDeaths(holders map[string]*process) {
 	if !m.held(run.lock) {
 		m.Fatal("the lock of a run is free before its runner has killed the job")
 	}
-	m.signal(syscall.SIGCONT, run.Process.Pid)
+	resume()
 	_ = run.Wait()
 	if m.kernel >= pidfdOpen {
 		m.awaitFree(run.lock)
@@ -199,7 +199,7 @@ func (m *machine) checkDeaths(holders map[string]*process) {
 
 func (m *machine) checkStatus() {
 	text, err := io.ReadAll(m.cli("status").output)
-	m.must(err)
+	must(m, err)
 	for _, k := range []kernel{pidfdOpen, peerPidfd} {
 		if strings.Contains(string(text), "needs Linux "+k.String()) != (m.kernel < k) {
 			m.Errorf("status is wrong about Linux %v:\n%s", k, text)
@@ -209,11 +209,11 @@ func (m *machine) checkStatus() {
 
 func (m *machine) checkHold() {
 	script := m.start(host, nil, "/bin/sh", "-c", "exec cat")
-	m.must(m.cli("hold", "--pid", strconv.Itoa(script.Process.Pid), "--ttl", ttl.String(), "hold").Wait())
+	must(m, m.cli("hold", "--pid", strconv.Itoa(script.Process.Pid), "--ttl", ttl.String(), "hold").Wait())
 	if script.ask("alive"); !m.held("hold") {
 		m.Fatal("the lock is free while its process lives")
 	}
-	m.must(script.Process.Kill()) // it stays a zombie
+	must(m, script.Process.Kill()) // it stays a zombie
 	m.awaitFree("hold")
 }
 

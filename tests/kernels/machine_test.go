@@ -17,6 +17,7 @@ import (
 
 	"github.com/raftlock/raftlock/internal/child"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // patience limits one whole story. It is long because QEMU is slow.
@@ -31,58 +32,44 @@ const policy = `rules:
 // machine is an agent and its clients on one kernel.
 type machine struct {
 	*testing.T
-	ctx         context.Context
-	kernel      kernel
-	place       string
-	dir, socket string
-	agent       *process
-	client      *raftlock.Client // of the test itself, for reads
+	ctx    context.Context
+	kernel kernel
+	place  string
+	agent  *devagent.Member
 }
 
 func newMachine(t *testing.T, k kernel, place string) *machine {
-	dir, err := os.MkdirTemp("", "rl") // short: a socket's path has a limit
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	c := devagent.StartCluster(t, devagent.Config{Bin: bin, Policy: policy, Env: os.Environ()})
+	agent, err := c.Define("host1", "--dev", "--dev-dir", c.Dir, "--gossip-port", "0", "--peer-port", "0",
+		"--election-timeout", "30s") // an only voter stops if a commit takes three times that, as it can in a pause
+	must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
-	m := &machine{T: t, ctx: ctx, kernel: k, place: place, dir: dir, socket: filepath.Join(dir, "raftlock.sock")}
-	m.must(os.WriteFile(filepath.Join(dir, "policy.yaml"), []byte(policy), 0o600))
-	m.client, err = raftlock.NewClient(raftlock.WithSocket(m.socket), raftlock.WithGrace(0))
-	m.must(err)
-	t.Cleanup(func() { _ = m.client.Close() })
+	m := &machine{T: t, ctx: ctx, kernel: k, place: place, agent: agent}
 	m.startAgent()
 	return m
 }
 
-func (m *machine) must(err error) {
-	m.Helper()
-	if err != nil {
-		m.Fatal(err)
-	}
-}
+var must = devagent.Must
 
 // startAgent returns when the agent leads.
 func (m *machine) startAgent() {
 	m.Helper()
-	m.agent = m.start(m.place, nil, filepath.Join(bin, "raftlock-sidecar"), "--dev", "--dev-dir", m.dir, "--gossip-port", "0", "--peer-port", "0",
-		"--policy-file", filepath.Join(m.dir, "policy.yaml"),
-		"--election-timeout", "30s") // an only voter stops if a commit takes three times that, as it can in a pause
+	must(m, m.agent.Launch(func(cmd *exec.Cmd) (*devagent.Process, error) { return devagent.Spawn(m.in(m.place, cmd)) }))
 	m.await("a leader", func() bool { return m.status().HasQuorum })
 }
 
 func (m *machine) status() raftlock.Status {
 	m.Helper()
-	s, err := m.client.Status(m.ctx)
-	m.must(err)
+	s, err := m.agent.Client.Status(m.ctx)
+	must(m, err)
 	return s
 }
 
 func (m *machine) held(name string) bool {
 	m.Helper()
-	l, err := m.client.Get(m.ctx, name)
-	m.must(err)
+	l, err := m.agent.Client.Get(m.ctx, name)
+	must(m, err)
 	return l.Held
 }
 
@@ -93,18 +80,11 @@ func (m *machine) awaitFree(name string) {
 
 func (m *machine) await(what string, done func() bool) {
 	m.Helper()
-	for !done() {
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-m.ctx.Done():
-		}
-		if deadline, _ := m.ctx.Deadline(); time.Until(deadline) < time.Second {
-			m.Fatalf("waited in vain for %s", what)
-		}
-	}
+	deadline, _ := m.ctx.Deadline()
+	devagent.Await(m, time.Until(deadline)-time.Second, what, done)
 }
 
-// process runs until the test ends.
+// A process is a client. Unlike a devagent.Process, it stays a zombie until the test waits for it.
 type process struct {
 	*exec.Cmd
 	m      *machine
@@ -117,10 +97,9 @@ func (m *machine) cli(args ...string) *process {
 	return m.start(host, nil, append([]string{filepath.Join(bin, "raftlock")}, args...)...)
 }
 
-func (m *machine) start(place string, env []string, argv ...string) *process {
-	m.Helper()
-	cmd := exec.CommandContext(m.ctx, os.Args[0], append([]string{"launch", m.kernel.String(), place}, argv...)...)
-	cmd.Env = append(append(os.Environ(), env...), "RAFTLOCK_SOCKET="+m.socket, "RAFTLOCK_ADMIN_SOCKET="+filepath.Join(m.dir, "admin.sock"))
+// in changes cmd so that it runs in a place, on the machine's kernel.
+func (m *machine) in(place string, cmd *exec.Cmd) *exec.Cmd {
+	cmd.Path, cmd.Args = os.Args[0], append([]string{os.Args[0], "launch", m.kernel.String(), place}, cmd.Args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{}
 	if place != host {
 		cmd.SysProcAttr.Unshareflags = syscall.CLONE_NEWNS // Go then makes all mounts private
@@ -131,15 +110,22 @@ func (m *machine) start(place string, env []string, argv ...string) *process {
 	case hidepid:
 		cmd.SysProcAttr.Credential = &syscall.Credential{Gid: 65534} // /proc shows everything to group 0
 	}
-	log, err := os.CreateTemp(m.dir, "log")
-	m.must(err)
+	return cmd
+}
+
+func (m *machine) start(place string, env []string, argv ...string) *process {
+	m.Helper()
+	cmd := m.in(place, exec.CommandContext(m.ctx, argv[0], argv[1:]...))
+	cmd.Env = append(m.agent.Env(), env...)
+	input, err := cmd.StdinPipe()
+	must(m, err)
+	output, err := cmd.StdoutPipe()
+	must(m, err)
+	log, err := os.CreateTemp(m.TempDir(), "log")
+	must(m, err)
 	defer log.Close()
 	cmd.Stderr = log
-	input, err := cmd.StdinPipe()
-	m.must(err)
-	output, err := cmd.StdoutPipe()
-	m.must(err)
-	m.must(child.Start(cmd))
+	must(m, child.Start(cmd))
 	m.Cleanup(func() {
 		_, _ = cmd.Process.Kill(), cmd.Wait()
 		if said, _ := os.ReadFile(log.Name()); m.Failed() && len(said) > 0 {
@@ -161,21 +147,9 @@ func (p *process) line() string {
 func (p *process) ask(question string) string {
 	p.m.Helper()
 	_, err := fmt.Fprintln(p.input, question)
-	p.m.must(err)
+	must(p.m, err)
 	return p.line()
 }
 
 // kill returns when the process is dead.
 func (p *process) kill() { _, _ = p.Process.Kill(), p.Wait() }
-
-// signal sends a signal to processes. After SIGSTOP, it waits until they have stopped.
-func (m *machine) signal(s syscall.Signal, pids ...int) {
-	m.Helper()
-	for _, pid := range pids {
-		m.must(syscall.Kill(pid, s))
-		m.await("a process to stop", func() bool {
-			stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-			return s != syscall.SIGSTOP || strings.Contains(string(stat), ") T ")
-		})
-	}
-}

@@ -154,9 +154,4 @@ func (s *subject) describe(now usage) string {
 	return text
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = devagent.Must

@@ -49,22 +49,16 @@ func pythonCommand(file string) func(*testing.T) []string {
 }
 
 func nodeCommand(t *testing.T) []string {
-	needsDriver(t, "node", "Node.js (make node-driver)")
+	devagent.NeedsDriver(t, root, "node")
 	return []string{"node", "--expose-gc", root + "/sdk/node/build/leaks.js"}
 }
 
 func javaCommand(t *testing.T) []string {
-	needsDriver(t, "java", "Java (make java-driver)")
+	devagent.NeedsDriver(t, root, "java")
 	// With these flags, a full collection leaves no garbage, and no thread reserves a part of the heap.
 	return []string{
 		"java", "-XX:+UseSerialGC", "-XX:MarkSweepDeadRatio=0", "-XX:-UseTLAB", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData",
 		"-cp", devagent.JavaClassPath(t, root), "com.github.raftlock.LeakWorker",
-	}
-}
-
-func needsDriver(t *testing.T, client, missing string) {
-	if needs.Missing(filepath.Join(root, ".bin", "drivers", client)) != "" {
-		needs.LeaveOut(t, missing)
 	}
 }
 
@@ -79,28 +73,13 @@ type worker struct {
 	locks int
 }
 
-// logBytes is how much of a worker's standard error a failure shows.
-const logBytes = 2000
-
 func startWorker(t *testing.T, name string, command []string) *worker {
-	log, err := os.Create(filepath.Join(t.TempDir(), name))
-	must(t, err)
-	defer log.Close()
 	cmd := exec.Command(command[0], command[1:]...)
-	cmd.Stderr = log
 	commands, err := cmd.StdinPipe()
 	must(t, err)
 	answers, err := cmd.StdoutPipe()
 	must(t, err)
-	process, err := devagent.Spawn(cmd)
-	must(t, err)
-	t.Cleanup(func() {
-		if process.Kill(); t.Failed() {
-			text, _ := os.ReadFile(log.Name())
-			t.Logf("The log of %s ends with:\n%s", name, text[max(0, len(text)-logBytes):])
-		}
-	})
-	return &worker{name: name, process: process, commands: commands, answers: bufio.NewReader(answers), patience: patience}
+	return &worker{name: name, process: devagent.Run(t, cmd), commands: commands, answers: bufio.NewReader(answers), patience: patience}
 }
 
 // ask sends a command, and returns its result. It kills a worker that does not answer in time.

@@ -60,24 +60,19 @@ func startHost(t *testing.T, voters int, flags ...string) *host {
 
 func (h *host) client() *raftlock.Client {
 	c, err := raftlock.NewClient(raftlock.WithSocket(h.Socket), raftlock.WithGrace(0), raftlock.WithLogger(slog.New(slog.DiscardHandler)))
-	h.must(err)
+	must(h.t, err)
 	h.t.Cleanup(func() { _ = c.Close() })
 	return c
 }
 
-func (h *host) must(err error) {
-	h.t.Helper()
-	if err != nil {
-		h.t.Fatal(err)
-	}
-}
+var must = devagent.Must
 
 // startNeighbour fails the test if the neighbour loses its lock, or one of its calls fails.
 func (h *host) startNeighbour() {
 	c := h.client()
 	var err error
 	h.kept, err = c.Lock(h.ctx, "neighbour/kept")
-	h.must(err)
+	must(h.t, err)
 	var slowest time.Duration
 	var running sync.WaitGroup
 	ctx, stop := context.WithCancel(context.Background())

@@ -59,7 +59,7 @@ func TestHolds(t *testing.T) {
 func TestWaiters(t *testing.T) {
 	h := startHost(t, 1)
 	held, err := h.client().Lock(h.ctx, "hot")
-	h.must(err)
+	must(h.t, err)
 	ctx, giveUp := context.WithCancel(h.ctx)
 	var waiters sync.WaitGroup
 	defer waiters.Wait()
@@ -87,7 +87,7 @@ func TestWaiters(t *testing.T) {
 	giveUp()
 	waiters.Wait()
 	h.awaitTotals(1, 0)
-	h.must(held.Unlock(h.ctx))
+	must(h.t, held.Unlock(h.ctx))
 }
 
 // Hundreds of large reads at once do not hold up the host's heartbeats.
@@ -99,9 +99,9 @@ func TestSharers(t *testing.T) {
 		return err
 	})
 	last, err := c.Lock(h.ctx, "pool", raftlock.WithPermits(holdersOfALock))
-	h.must(err)
+	must(h.t, err)
 	token, err := last.Token()
-	h.must(err)
+	must(h.t, err)
 	h.each(400, 200, func(i int) error {
 		good, err := c.CheckToken(h.ctx, "pool", token+uint64(i%2))
 		if err == nil && good != (i%2 == 0) {
@@ -182,15 +182,15 @@ func TestBurstOfPlainCalls(t *testing.T) {
 func (h *host) renewsAndReleases(c *raftlock.Client, lock string) {
 	h.t.Helper()
 	_, err := c.Renew(h.ctx, raftlock.PlainRenew{Lock: lock, Owner: plainowner.Of("holder")})
-	h.must(err)
+	must(h.t, err)
 	_, err = c.Release(h.ctx, raftlock.PlainRelease{Lock: lock, Owner: plainowner.Of("holder")})
-	h.must(err)
+	must(h.t, err)
 }
 
 func (h *host) takePlain(c *raftlock.Client, lock string) {
 	h.t.Helper()
 	_, err := c.Acquire(h.ctx, raftlock.PlainAcquire{Lock: lock, RequestID: "holder", TTL: time.Hour})
-	h.must(err)
+	must(h.t, err)
 }
 
 func TestPlainWaits(t *testing.T) {
@@ -256,13 +256,13 @@ func TestCostGrowsWithTheWatchers(t *testing.T) {
 	c := h.client()
 	cost := func(watchers int) time.Duration {
 		before, err := load.CPUTime(h.PID(), h.cluster.Hosts[0].PID(), os.Getpid())
-		h.must(err)
+		must(h.t, err)
 		h.takePlain(c, "hot")
 		watching := h.watch(c, "hot", watchers)
 		h.renewsAndReleases(c, "hot")
 		watching.Wait()
 		after, err := load.CPUTime(h.PID(), h.cluster.Hosts[0].PID(), os.Getpid())
-		h.must(err)
+		must(h.t, err)
 		return after - before
 	}
 	few, many := max(cost(100), cost(100)), cost(1000)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // patience bounds each wait. It is long, because the machine may be busy.
@@ -25,13 +26,7 @@ func (h *host) until(what string, try func(context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	for err := try(ctx); err != nil; err = try(ctx) {
-		select {
-		case <-time.After(250 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatalf("wait for %s on %s: %v", what, h.name, err)
-		}
-	}
+	devagent.Until(t, patience, what+" on "+h.name, func() error { return try(ctx) })
 }
 
 // says waits until the status names a problem with this text, and returns all that it names.

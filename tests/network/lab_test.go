@@ -73,10 +73,7 @@ func (l *lab) unconnectedHost(name string) *host {
 	cmd := exec.Command("sleep", "infinity")
 	// With Unshareflags, Go also makes the mounts private.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS}
-	keeper, err := devagent.Spawn(cmd)
-	must(l.t, err)
-	l.t.Cleanup(keeper.Kill)
-	h := &host{lab: l, name: name, pid: strconv.Itoa(keeper.PID())}
+	h := &host{lab: l, name: name, pid: strconv.Itoa(devagent.Run(l.t, cmd).PID())}
 	h.sh("ip link set lo up")
 	return h
 }
@@ -110,7 +107,7 @@ func (h *host) plug() { h.lab.hub.sh("ip link set %s master lan", h.name) }
 // install gives the host an agent that has the lab's key and binds to the host's address. flags can override both.
 func (h *host) install(flags ...string) {
 	var err error
-	h.agent, err = h.lab.agents.Define(h.name, slices.Concat([]string{"--join-only=false", "--bind", h.address, "--key-file", filepath.Join(h.lab.agents.Dir, "cluster.key")}, flags)...)
+	h.agent, err = h.lab.agents.Define(h.name, slices.Concat([]string{"--join-only=false", "--bind", h.address, "--key-file", h.lab.agents.KeyFile()}, flags)...)
 	must(h.lab.t, err)
 	h.agent.Launcher = h.launcher()
 }
@@ -128,9 +125,4 @@ func (h *host) raftlock(args ...string) (string, error) {
 	return h.run(slices.Concat(env, []string{filepath.Join(bin, "raftlock")}, args)...)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = devagent.Must

@@ -15,9 +15,7 @@ import (
 func TestFirstStepsOfTheReadme(t *testing.T) {
 	a := startAgent(t)
 	readme, err := os.ReadFile(root + "/README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	steps := regexp.MustCompile(`(?m)^(export RAFTLOCK_SOCKET.*\n)(?s:.*?)^(\./bin/raftlock .*second has token.*)$`).FindSubmatch(readme)
 	if steps == nil {
 		t.Fatal("README.md has no export of RAFTLOCK_SOCKET that is followed by a second job")
@@ -31,9 +29,7 @@ func TestFirstStepsOfTheReadme(t *testing.T) {
 func TestMakeRunNeedsOnlyWhatAMacHas(t *testing.T) {
 	a := startAgent(t)
 	clone, err := filepath.Abs(root)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	// make only prints its commands, and only the scripts among them are run: the others would replace bin/.
 	start(t, a, fmt.Sprintf(`set -e; mkdir mac; printf '#!/bin/sh\ntouch %%q/used\n' "$PWD" >mac/nproc; chmod +x mac/nproc
 		echo 'enable -n mapfile readarray' >mac/bashrc; export PATH=$PWD/mac:$PATH BASH_ENV=$PWD/mac/bashrc BASH_COMPAT=32 HOME=%q; here=$PWD
@@ -63,9 +59,7 @@ func TestTestAgent(t *testing.T) {
 	a := startAgent(t)
 	agent := start(t, a, "exec raftlock-sidecar --test")
 	var hello struct{ Socket string }
-	if err := json.Unmarshal([]byte(agent.line()), &hello); err != nil {
-		t.Fatal(err)
-	}
+	must(t, json.Unmarshal([]byte(agent.line()), &hello))
 	holder := start(t, a, "exec raftlock --socket "+hello.Socket+" run x -- sh -c 'echo began; exec sleep 60'")
 	holder.line()
 	_, _ = fmt.Fprintln(agent.in, `{"do":"lose","lock":"x"}`)
@@ -80,9 +74,7 @@ func TestKilledHoldersLockIsFree(t *testing.T) {
 	holder := start(t, a, "exec raftlock run --ttl 5m x -- sh -c 'echo began; exec cat'")
 	holder.line()
 	start(t, a, "raftlock run --try x -- true").ends(75, "held")
-	if err := holder.cmd.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, holder.cmd.Process.Kill())
 	start(t, a, "raftlock run x -- true").ends(0, "")
 	_ = holder.in.Close() // the command has survived
 	holder.ends(-1, "")

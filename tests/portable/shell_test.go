@@ -25,6 +25,8 @@ const patience = 25 * time.Second
 
 var bin string
 
+var must = devagent.Must
+
 func startAgent(t *testing.T) *devagent.Agent {
 	t.Helper()
 	needs.Long(t)
@@ -49,9 +51,7 @@ func shell(t *testing.T, a *devagent.Agent, text string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "bash", "-c", text)
 	cmd.Dir, cmd.Env, cmd.WaitDelay = t.TempDir(), append(a.Env(), "HOME="+a.Home, "XDG_STATE_HOME="), time.Second
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	if err := os.Symlink(bin, cmd.Dir+"/bin"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Symlink(bin, cmd.Dir+"/bin"))
 	return cmd
 }
 
@@ -59,18 +59,14 @@ func start(t *testing.T, a *devagent.Agent, text string) *script {
 	t.Helper()
 	s := &script{t: t, cmd: shell(t, a, text)}
 	out, write, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer write.Close()
 	_ = out.SetReadDeadline(time.Now().Add(patience))
 	s.out, s.cmd.Stdout, s.cmd.Stderr = bufio.NewReader(out), write, &s.stderr
 	if s.in, err = s.cmd.StdinPipe(); err == nil {
 		err = s.cmd.Start()
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { _, _ = s.cmd.Wait(), out.Close() }) // the context has ended, and killed the shell
 	return s
 }

@@ -40,9 +40,7 @@ func TestRunOnATerminal(t *testing.T) {
 func openTerminal(t *testing.T) (keys, far *os.File) {
 	t.Helper()
 	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	keys = os.NewFile(uintptr(fd), "keys")
 	t.Cleanup(func() { _ = keys.Close() })
 	_ = keys.SetReadDeadline(time.Now().Add(patience))
@@ -53,8 +51,6 @@ func openTerminal(t *testing.T) (keys, far *os.File) {
 	if err == nil {
 		far, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return keys, far
 }

@@ -14,10 +14,10 @@ func TestRestoreAbove(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()
 	c := formed(t, plan{agents: 1, expect: 1})
-	a, file := c.agents[0], filepath.Join(c.dir, "now.snap")
+	a, file := c.agents[0], filepath.Join(c.Dir, "now.snap")
 	kept := a.plainly("kept", "alice")
-	a.types(t, "snapshot", "save", file, "--admin-socket", a.adminSocket()).exits(0)
-	restore := []string{"snapshot", "restore", file, "--admin-socket", a.adminSocket(), "--yes", "--now", "--above"}
+	a.types(t, "snapshot", "save", file, "--admin-socket", a.AdminSocket).exits(0)
+	restore := []string{"snapshot", "restore", file, "--admin-socket", a.AdminSocket, "--yes", "--now", "--above"}
 	if out := a.supervised(64, nil, append(restore, "9007199254740991")...); !strings.Contains(out, "the maximum is 9000000000000000") {
 		t.Errorf("a token at the limit is refused with: %s", out)
 	}

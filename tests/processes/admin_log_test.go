@@ -15,7 +15,7 @@ import (
 func (a *agent) logsCaller(change string) {
 	a.c.t.Helper()
 	line := fmt.Sprintf("%s user=uid:%d pid=", change, os.Geteuid())
-	until(a.c.t, formTime, a.name+" logs "+line, func() error { return a.hasLogged(line, " command=raftlock") })
+	until(a.c.t, formTime, a.Name+" logs "+line, func() error { return a.hasLogged(line, " command=raftlock") })
 }
 
 func TestAdministratorsChangesAreLogged(t *testing.T) {
@@ -38,10 +38,10 @@ func TestAdministratorsChangesAreLogged(t *testing.T) {
 	a.logsCaller("voters=3")
 	a.administers(0, nil, "finish-upgrade", "--yes")
 	a.logsCaller(`finish the upgrade"`)
-	a.administers(0, nil, "transfer-leader", r.voters[1].name)
-	a.logsCaller("to=" + r.voters[1].name)
+	a.administers(0, nil, "transfer-leader", r.voters[1].Name)
+	a.logsCaller("to=" + r.voters[1].Name)
 
-	a.types(t, "admin", "--admin-socket", a.adminSocket(), "drain", "--revoke-after", "1ms")
+	a.types(t, "admin", "--admin-socket", a.AdminSocket, "drain", "--revoke-after", "1ms")
 	a.logsCaller("draining=true")
 	a.logsCaller("holds=1 first=stays last=stays by=administrator")
 	a.administers(0, nil, "drain", "--cancel")
@@ -50,23 +50,21 @@ func TestAdministratorsChangesAreLogged(t *testing.T) {
 
 	r = c.roles()
 	a, gone := r.leader, r.voters[0]
-	gone.proc.kill()
+	gone.Kill()
 	until(t, formTime, "the removal is accepted", func() error {
-		return a.types(t, "admin", "--admin-socket", a.adminSocket(), "remove", gone.name).cmd.Wait()
+		return a.tries(t, "admin", "--admin-socket", a.AdminSocket, "remove", gone.Name)
 	})
-	a.logsCaller("name=" + gone.name)
+	a.logsCaller("name=" + gone.Name)
 
 	file := filepath.Join(t.TempDir(), "locks.snap")
-	a.supervised(0, nil, "snapshot", "save", file, "--admin-socket", a.adminSocket())
+	a.supervised(0, nil, "snapshot", "save", file, "--admin-socket", a.AdminSocket)
 	up := slices.DeleteFunc(slices.Clone(c.agents), func(b *agent) bool { return b == gone })
-	a.supervised(0, up, "snapshot", "restore", file, "--admin-socket", a.adminSocket(), "--yes", "--now", "--above", "7")
+	a.supervised(0, up, "snapshot", "restore", file, "--admin-socket", a.AdminSocket, "--yes", "--now", "--above", "7")
 	a.logsCaller(`restore" now=true above=7`)
 
 	for _, a := range c.agents {
-		log, err := os.ReadFile(a.log.Name())
-		must(t, err)
-		if strings.Contains(string(log), "pattern=* ") {
-			t.Errorf("%s has logged a dry run", a.name)
+		if strings.Contains(a.Log(), "pattern=* ") {
+			t.Errorf("%s has logged a dry run", a.Name)
 		}
 	}
 }

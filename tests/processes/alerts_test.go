@@ -2,7 +2,6 @@ package processes
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -24,19 +23,19 @@ const (
 // says waits until raftlock status prints all these texts at the agent.
 func (a *agent) says(t testing.TB, texts ...string) {
 	t.Helper()
-	until(t, alertTime, "status at "+a.name, func() error { return a.saysNow(t, texts...) })
+	until(t, alertTime, "status at "+a.Name, func() error { return a.saysNow(t, texts...) })
 }
 
 func (a *agent) saysNow(t testing.TB, texts ...string) error {
 	t.Helper()
 	p := a.types(t, "status")
-	_ = p.cmd.Wait() // the texts say more than the exit status
+	<-p.Done() // the texts say more than the exit status
 	out := p.out.String()
 	if slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out, text) }) {
 		pass(300 * time.Millisecond)
 		return fmt.Errorf("want %q, but it says\n%s%s", texts, out, &p.errors)
 	}
-	t.Logf("status at %s:\n%s", a.name, out)
+	t.Logf("status at %s:\n%s", a.Name, out)
 	return nil
 }
 
@@ -45,7 +44,7 @@ func (a *agent) saysNow(t testing.TB, texts ...string) error {
 func whoeverLeads(t testing.TB, one, other *agent, what string, check func(leader, follower *agent) error) {
 	t.Helper()
 	until(t, alertTime, what, func() error {
-		if statusOf(t, one).LeaderName == other.name {
+		if statusOf(t, one).LeaderName == other.Name {
 			return check(other, one)
 		}
 		return check(one, other)
@@ -65,8 +64,8 @@ func TestAlertsForFirewalls(t *testing.T) {
 		// Nobody can link to the leader, so it hands over.
 		r := c.roles()
 		lift := r.leader.block(t, rule{protocol: "tcp", port: 7950, direction: "in", action: action})
-		p.fires(voterMissing + r.leader.name)
-		forwarder.says(t, "1 of 3 voters missing: "+r.leader.name, "no answer from "+r.leader.name+" at "+peerPort(r.leader))
+		p.fires(voterMissing + r.leader.Name)
+		forwarder.says(t, "1 of 3 voters missing: "+r.leader.Name, "no answer from "+r.leader.Name+" at "+peerPort(r.leader))
 		lift()
 		p.calm()
 
@@ -74,12 +73,12 @@ func TestAlertsForFirewalls(t *testing.T) {
 		r = c.roles()
 		out := rule{protocol: "tcp", port: 7950, direction: "out", action: action}
 		liftVoter, liftForwarder := r.voters[0].block(t, out), forwarder.block(t, out)
-		p.fires(noLocks+r.voters[0].name, noLocks+forwarder.name, voterMissing+r.voters[0].name)
+		p.fires(noLocks+r.voters[0].Name, noLocks+forwarder.Name, voterMissing+r.voters[0].Name)
 		whoeverLeads(t, r.leader, r.voters[1], "status at the voter", func(leader, _ *agent) error {
-			return r.voters[0].saysNow(t, "healthy:  no: ", "cannot connect to the leader "+leader.name+" at "+peerPort(leader))
+			return r.voters[0].saysNow(t, "healthy:  no: ", "cannot connect to the leader "+leader.Name+" at "+peerPort(leader))
 		})
 		forwarder.says(t, "healthy:  no: no quorum is reachable from this host; this agent gets no answer from agent1 at "+peerPort(c.agents[0]))
-		r.leader.says(t, r.voters[0].name+" answers the leader, but has no connection to it")
+		r.leader.says(t, r.voters[0].Name+" answers the leader, but has no connection to it")
 		liftVoter()
 		liftForwarder()
 		p.calm()
@@ -93,15 +92,15 @@ func TestAlertsForFirewalls(t *testing.T) {
 		blocked.port, blocked.action = 7946, "drop"
 		deaf.block(t, blocked)
 	}
-	p.fires(noLocks+cut.name, voterMissing+cut.name)
+	p.fires(noLocks+cut.Name, voterMissing+cut.Name)
 	cut.says(t, "healthy:  no: ")
 	// Gossip fails in both directions, so it does not matter which of the two has the rules.
 	whoeverLeads(t, r.leader, deaf, "status at the leader", func(leader, follower *agent) error {
-		return leader.saysNow(t, "healthy:  degraded", cut.name, follower.name+" answers the leader, but gossip does not hear it",
+		return leader.saysNow(t, "healthy:  degraded", cut.Name, follower.Name+" answers the leader, but gossip does not hear it",
 			"the gossip port) and the load on both hosts")
 	})
 	whoeverLeads(t, r.leader, deaf, "an alert for the follower", func(_, follower *agent) error {
-		return p.firesNow(hasProblem + follower.name + " gossip")
+		return p.firesNow(hasProblem + follower.Name + " gossip")
 	})
 }
 
@@ -115,14 +114,13 @@ func TestAlertForBlockedUDP(t *testing.T) {
 	deaf, mute := c.agents[0], c.agents[1]
 	deaf.block(t, rule{protocol: "udp", port: 7946, direction: "in", action: "drop"})
 	mute.block(t, rule{protocol: "udp", port: 7946, direction: "out", action: "drop"})
-	p.fires(hasProblem+deaf.name+" gossip", hasProblem+mute.name+" gossip")
+	p.fires(hasProblem+deaf.Name+" gossip", hasProblem+mute.Name+" gossip")
 	deaf.says(t, "agent3 over TCP, but not over UDP; allow UDP port 7946")
 	mute.says(t, "does not let gossip send UDP; allow UDP port 7946")
 	for _, a := range []*agent{deaf, mute} {
-		log, err := os.ReadFile(a.log.Name())
-		must(t, err)
-		if lines := strings.Count(strings.ToLower(string(log)), " udp "); lines == 0 || strings.Count(string(log), "UDP is blocked") != 1 || lines > 3 {
-			t.Errorf("%s does not speak of UDP in one line:\n%s", a.name, log)
+		log := a.Log()
+		if lines := strings.Count(strings.ToLower(log), " udp "); lines == 0 || strings.Count(log, "UDP is blocked") != 1 || lines > 3 {
+			t.Errorf("%s does not speak of UDP in one line:\n%s", a.Name, log)
 		}
 	}
 }
@@ -147,20 +145,20 @@ func TestAlertsForDisksDrainsAndNoQuorum(t *testing.T) {
 
 	var drains []*typed
 	for _, a := range c.agents {
-		drains = append(drains, a.types(t, "admin", "drain", "--admin-socket", a.adminSocket()))
+		drains = append(drains, a.types(t, "admin", "drain", "--admin-socket", a.AdminSocket))
 	}
 	p.fires("RaftLockAllHostsDrain")
 	for i, a := range c.agents {
-		_ = drains[i].cmd.Process.Kill() // if it still waits, it would ask for the drain again
-		_ = drains[i].cmd.Wait()
-		a.types(t, "admin", "drain", "--cancel", "--admin-socket", a.adminSocket()).exits(0)
+		_ = drains[i].Cmd.Process.Kill() // if it still waits, it would ask for the drain again
+		<-drains[i].Done()
+		a.types(t, "admin", "drain", "--cancel", "--admin-socket", a.AdminSocket).exits(0)
 	}
 	p.calm()
 
 	last := c.agents[2]
 	c.agents[0].leave()
 	c.agents[1].leave()
-	p.fires("RaftLockNoLeader", noLocks+last.name)
+	p.fires("RaftLockNoLeader", noLocks+last.Name)
 	last.says(t, "healthy:  no: no quorum is reachable from this host", "missing: agent1, agent2")
 	before := c.scrape()
 	last.types(t, "acquire", "a", "--owner", "me", "--wait", "1s", "--timeout", "1s").exits(75)
@@ -179,23 +177,23 @@ func freezeDisks(t *testing.T, c *cluster, p *prometheus) {
 	r := c.roles()
 	one, other := r.voters[0], r.voters[1]
 	one.cage.frozen.Store(true)
-	p.fires(hasProblem+one.name+" disk", voterMissing+one.name)
-	other.says(t, "1 of 3 voters missing: "+one.name, "the disk of "+one.name+" hangs")
+	p.fires(hasProblem+one.Name+" disk", voterMissing+one.Name)
+	other.says(t, "1 of 3 voters missing: "+one.Name, "the disk of "+one.Name+" hangs")
 
-	if statusOf(t, other).LeaderName == other.name { // a busy machine has caused an election
+	if statusOf(t, other).LeaderName == other.Name { // a busy machine has caused an election
 		r.leader, other = other, r.leader
 	}
 	other.cage.frozen.Store(true)
-	p.fires(noLocks + r.leader.name)
-	r.leader.says(t, "healthy:  no: ", "the disk of "+other.name+" hangs")
+	p.fires(noLocks + r.leader.Name)
+	r.leader.says(t, "healthy:  no: ", "the disk of "+other.Name+" hangs")
 	one.cage.frozen.Store(false)
 	other.cage.frozen.Store(false)
 	p.calm()
 
 	r = c.roles()
 	r.leader.cage.frozen.Store(true)
-	p.fires(hasProblem+r.leader.name+" disk", voterMissing+r.leader.name)
-	r.voters[0].says(t, "the disk of "+r.leader.name+" hangs")
+	p.fires(hasProblem+r.leader.Name+" disk", voterMissing+r.leader.Name)
+	r.voters[0].says(t, "the disk of "+r.leader.Name+" hangs")
 	r.leader.cage.frozen.Store(false)
 	p.calm()
 }
@@ -224,7 +222,7 @@ func TestAlertsForStrayHostsButNotForRestarts(t *testing.T) {
 
 	lonely, second := newCluster(t, plan{agents: 1, expect: 3}).agents[0], formed(t, plan{agents: 1, expect: 1}).agents[0]
 	lonely.start()
-	lonely.name, second.name = "lonely", "second"
+	lonely.Name, second.Name = "lonely", "second"
 	p = startPrometheus(t, outagesFaster, c.agents[0], lonely, second)
 	p.fires("RaftLockTwoClusters", noLocks+"lonely")
 	lonely.says(t, "healthy:  no: ")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"sync"
@@ -38,20 +39,16 @@ func TestCage(t *testing.T) {
 	if !cageable {
 		return // on this machine no test uses a cage
 	}
-	path := runPath("caged")
 	in := func(c *cage, s spawn) string {
-		out, err := os.Create(path)
-		must(t, err)
-		defer func() { _ = out.Close() }()
-		s.log, s.cage = out, c
-		<-home.start(t, s).done
-		text, err := os.ReadFile(path)
+		s.log, s.cage = filepath.Join(t.TempDir(), "log"), c
+		<-start(t, s).Done()
+		text, err := os.ReadFile(s.log)
 		must(t, err)
 		return strings.TrimSpace(string(text))
 	}
 	dd, err := exec.LookPath("dd")
 	must(t, err)
-	date := spawn{path: self(t), part: partDate}
+	date := spawn{path: self, part: partDate}
 	sync := spawn{path: dd, args: []string{"if=/dev/zero", "of=" + runPath("synced"), "bs=1", "count=1", "conv=fsync", "status=none"}}
 	c := &cage{}
 	today := time.Now().UTC().Format(time.DateOnly)

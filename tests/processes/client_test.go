@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/processes/fire"
 )
 
@@ -261,7 +262,7 @@ func outcomeOf(err error) fire.Outcome {
 type customer struct {
 	load
 	at   *agent
-	proc *process
+	proc *devagent.Process
 	in   *os.File
 	died time.Duration
 }
@@ -269,7 +270,7 @@ type customer struct {
 func (a *agent) customer(l load) *customer {
 	t := a.c.t
 	t.Helper()
-	l.Socket = a.socket
+	l.Socket = a.Socket
 	if l.Kind == toolClient {
 		l.Tool = program(toolProgram)
 		if a.c.oldPython != "" {
@@ -278,7 +279,7 @@ func (a *agent) customer(l load) *customer {
 	}
 	text, err := json.Marshal(l)
 	must(t, err)
-	s := spawn{path: self(t), args: []string{string(text)}, part: partClient, log: os.Stderr}
+	s := spawn{path: self, args: []string{string(text)}, part: partClient}
 	if l.Kind == pythonClient {
 		s.path, s.args = pythonProgram(t), []string{"-B", filepath.Join("testdata", "client.py"), string(text)}
 		if a.c.oldPython != "" {
@@ -289,7 +290,7 @@ func (a *agent) customer(l load) *customer {
 	must(t, err)
 	x := &customer{load: l, at: a, in: in, died: fire.Never}
 	s.in = theirs
-	x.proc = home.start(t, s)
+	x.proc = start(t, s)
 	must(t, theirs.Close())
 	return x
 }
@@ -297,19 +298,16 @@ func (a *agent) customer(l load) *customer {
 // kill kills the client. Its locks must be free soon after that.
 func (x *customer) kill() {
 	x.died = clock()
-	x.proc.kill()
+	x.proc.Stop(unix.SIGKILL)
 	_ = x.in.Close()
 }
 
 // leave asks the client to end, and waits for its end.
 func (x *customer) leave() {
 	_ = x.in.Close()
-	select {
-	case <-x.proc.done:
-	case <-time.After(patience):
+	if !x.proc.Exits(patience) {
 		x.at.c.t.Errorf("client %s has not ended %s after it was asked to", x.Name, patience)
-		x.proc.signal(x.at.c.t, unix.SIGQUIT) // makes it print where it hangs
-		<-x.proc.done
+		x.proc.Stop(unix.SIGQUIT) // makes it print where it hangs
 	}
 }
 

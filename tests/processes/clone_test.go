@@ -37,12 +37,12 @@ func TestClonedMachine(t *testing.T) {
 	c.whole(formTime, 3)
 	clone.start()
 	for one, other := range map[*agent]*agent{original: clone, clone: original} {
-		until(t, formTime, one.name+" says that there are two", func() error {
+		until(t, formTime, one.Name+" says that there are two", func() error {
 			st, err := one.status()
 			if err != nil {
 				return err
 			}
-			if host, _, _ := strings.Cut(other.args[9], ":"); !strings.Contains(st.Doing, "copy of this data directory") || !strings.Contains(st.Doing, host) {
+			if !strings.Contains(st.Doing, "copy of this data directory") || !strings.Contains(st.Doing, other.address()) {
 				return fmt.Errorf("it says %q", st.Doing)
 			}
 			if advice := map[*agent]string{original: "stop the other one", clone: "stop this one"}[one]; !strings.Contains(st.Doing, advice) {
@@ -55,10 +55,10 @@ func TestClonedMachine(t *testing.T) {
 	r := c.roles()
 	for _, a := range append(r.voters, r.leader) {
 		if a != original {
-			a.proc.kill()
+			a.Kill()
 		}
 	}
-	original.proc.kill()
+	original.Kill()
 	pass(5 * time.Second)
 	if a := clone.post("acquire", `{"key":"bank","owner":"bob","ttl":"30s","wait":"1s"}`); a.Success {
 		t.Errorf("a clone grants locks: %+v", a)
@@ -85,10 +85,10 @@ func TestRestoredMachine(t *testing.T) {
 		t.Fatalf("alice: %+v", alice)
 	}
 	pass(2 * time.Second) // until the leader has noted on its disk what it has applied
-	restored.proc.kill()
+	restored.Kill()
 	must(t, os.RemoveAll(restored.data()))
 	must(t, os.CopyFS(restored.data(), os.DirFS(snapshot)))
-	leader.proc.kill()
+	leader.Kill()
 	restored.start()
 	away.start()
 	c.whole(2*formTime, 3)
@@ -102,16 +102,11 @@ func TestRestoredMachine(t *testing.T) {
 	// The former leader remembers the lost entries. It must stop, once, and say what it
 	// has found.
 	leader.start()
-	select {
-	case <-leader.proc.done:
-		leader.proc.meant = true
-	case <-time.After(formTime):
+	if !leader.Exits(formTime) {
 		t.Error("nobody says that committed entries were lost")
 		return
 	}
-	text, err := os.ReadFile(leader.log.Name())
-	must(t, err)
-	if !strings.Contains(string(text), "the cluster has lost entries that were committed") {
+	if !strings.Contains(leader.Log(), "the cluster has lost entries that were committed") {
 		t.Error("it ends without a word about the entries that were lost")
 	}
 	leader.start()

@@ -1,11 +1,11 @@
 package processes
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 const (
@@ -25,12 +26,11 @@ const (
 	askTime = 3 * time.Second
 	// readTime is how long it waits for an answer that it may not ask for again. It covers an election.
 	readTime = 15 * time.Second
-	// logTail is how much of each agent's log a failed test prints.
-	logTail = 6 << 10
 )
 
 // A cluster has several agents. Each is a process.
 type cluster struct {
+	*devagent.Cluster
 	// oldPrograms is the directory with the programs of the release that old agents run.
 	oldPrograms string
 	// oldPython is the source of that release's Python client. If it is set, customers use that client and
@@ -38,7 +38,6 @@ type cluster struct {
 	oldPython string
 
 	t      testing.TB // the current test; the shared cluster is used by several, one after another
-	dir    string
 	agents []*agent
 	net    *network // nil if all agents use the loopback interface
 	apps   []*application
@@ -47,17 +46,14 @@ type cluster struct {
 
 // agent is one agent of a cluster. It may or may not be running.
 type agent struct {
-	c      *cluster
-	index  int
-	name   string
-	socket string
-	dir    string
-	args   []string
-	on     *thread
-	log    *os.File
-	proc   *process // nil if it was not started yet, or if another program has started it
-	cage   *cage    // nil if it runs without one
-	client *raftlock.Client
+	*devagent.Member
+	c     *cluster
+	index int
+	dir   string // for its data directory and other files
+	on    namespace
+	cage  *cage // nil if it runs without one
+	// output replaces its log, unless it is nil.
+	output *os.File
 	// foreign means that another program has started the agent, and will end it.
 	foreign bool
 	// old means that the agent runs the program of its cluster's release. With alternates, each
@@ -98,45 +94,42 @@ const foundsUnasked = "--join-only=false"
 func makeCluster(t testing.TB, p plan) *cluster {
 	t.Helper()
 	number := clusters.Add(1)
-	c := &cluster{t: t, dir: runPath(fmt.Sprintf("c%d", number))}
-	must(t, os.MkdirAll(c.dir, 0o700))
-	keyFile := filepath.Join(c.dir, "cluster.key")
-	must(t, os.WriteFile(keyFile, []byte(newKeyLine(t)), 0o600))
-	threads := slices.Repeat([]*thread{home}, p.agents)
+	c := emptyCluster(t)
+	namespaces, security := make([]namespace, p.agents), []string{"--key-file", c.KeyFile()}
 	address := func(i int) string { return fmt.Sprintf("127.%d.0.%d", number, i+1) }
 	if p.apart {
-		c.net, threads = newNetwork(t, fmt.Sprintf("rl%d", number), p.agents)
-		address = c.net.address
+		c.net, namespaces = newNetwork(t, fmt.Sprintf("rl%d", number), p.agents)
+		address, security = c.net.address, []string{"--insecure-plaintext"}
 	}
 	for i := range p.agents {
-		a := &agent{c: c, index: i, name: fmt.Sprintf("agent%d", i+1), on: threads[i]}
-		a.dir = filepath.Join(c.dir, a.name)
-		must(t, os.MkdirAll(a.dir, 0o700))
-		a.socket = filepath.Join(a.dir, "app.sock")
-		a.args = []string{
-			"--name", a.name, "--data-dir", filepath.Join(a.dir, "data"),
-			"--socket", a.socket, "--admin-socket", a.adminSocket(),
-			"--bind", address(i), "--expect", fmt.Sprint(p.expect), "--log-level", "info", foundsUnasked,
-		}
-		if p.apart {
-			a.args = append(a.args, "--insecure-plaintext")
-		} else {
-			a.args = append(a.args, "--key-file", keyFile)
-		}
+		a := c.define(fmt.Sprintf("agent%d", i+1), "--bind", address(i), "--expect", fmt.Sprint(p.expect), "--log-level", "info", foundsUnasked)
+		a.index, a.on, a.Flags = i, namespaces[i], append(a.Flags, security...)
 		for j := range p.agents {
-			a.args = append(a.args, "--join", address(j))
+			a.Flags = append(a.Flags, "--join", address(j))
 		}
 		if i >= p.agents-p.forwarders {
-			a.args = append(a.args, "--role", "forwarder")
+			a.Flags = append(a.Flags, "--role", "forwarder")
 		}
-		log, err := os.OpenFile(filepath.Join(a.dir, "log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-		must(t, err)
-		a.log = log
-		a.client, err = raftlock.NewClient(raftlock.WithSocket(a.socket), raftlock.WithGrace(0))
-		must(t, err)
 		c.agents = append(c.agents, a)
 	}
 	return c
+}
+
+func emptyCluster(t testing.TB) *cluster {
+	dir, err := os.MkdirTemp(runPath(), "c")
+	must(t, err)
+	c, err := devagent.NewCluster(t.Context(), devagent.Config{Bin: runPath("bin"), Dir: dir})
+	must(t, err)
+	return &cluster{Cluster: c, t: t}
+}
+
+func (c *cluster) define(name string, flags ...string) *agent {
+	a := &agent{c: c, dir: filepath.Join(c.Dir, name)}
+	must(c.t, os.Mkdir(a.dir, 0o700))
+	var err error
+	a.Member, err = c.Define(name, append([]string{"--data-dir", a.data()}, flags...)...)
+	must(c.t, err)
+	return a
 }
 
 // formed returns a new cluster that is ready to use.
@@ -198,45 +191,28 @@ func (c *cluster) dismiss() {
 // end kills everything.
 func (c *cluster) end() {
 	c.dismiss()
-	for _, a := range c.agents {
-		if a.proc != nil {
-			a.proc.kill()
-		}
-		_ = a.client.Close()
-		if a.log != nil {
-			_ = a.log.Close()
-		}
-	}
+	c.Close()
 }
 
 // tell fails the test if an agent has ended by itself. If the test has failed, it prints
 // the end of each agent's log.
 func (c *cluster) tell() {
 	for _, a := range c.agents {
-		if a.proc != nil && !a.proc.running() && !a.proc.meant {
-			c.t.Errorf("%s has ended by itself: %v", a.name, a.proc.cmd.ProcessState)
+		if a.EndedByItself() {
+			c.t.Errorf("%s has ended by itself: %v", a.Name, a.Cmd.ProcessState)
 		}
 	}
-	if !c.t.Failed() {
-		return
-	}
-	for _, a := range c.agents {
-		if a.log == nil {
-			continue
-		}
-		text, err := os.ReadFile(a.log.Name())
-		if err != nil {
-			continue
-		}
-		if len(text) > logTail {
-			text = text[len(text)-logTail:]
-			text = text[bytes.IndexByte(text, '\n')+1:]
-		}
-		c.t.Logf("end of the log of %s:\n%s", a.name, text)
+	if c.t.Failed() {
+		c.t.Log(c.Logs())
 	}
 }
 
-func (a *agent) adminSocket() string { return filepath.Join(a.dir, "admin.sock") }
+func (a *agent) address() string { return a.Flags[slices.Index(a.Flags, "--bind")+1] }
+
+// mayOpen limits the number of files that the agent may open after its next start.
+func (a *agent) mayOpen(files int) {
+	a.Launcher = []string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, files)}
+}
 
 func (a *agent) start() { a.startAs(spawn{cage: a.cage}) }
 
@@ -245,43 +221,54 @@ func (a *agent) startAs(s spawn) {
 	if a.alternates {
 		a.old = !a.old
 	}
-	if a.old {
-		s.path, s.args = filepath.Join(a.c.oldPrograms, agentProgram), a.args
-	} else {
-		s.path, s.args = program(agentProgram), slices.Concat(a.args, a.news)
+	s.on, a.Bin = a.on, a.c.oldPrograms
+	if !a.old {
+		a.Bin, s.args = runPath("bin"), a.news
 	}
-	s.log = a.log
-	a.proc = a.on.start(a.c.t, s)
+	must(a.c.t, a.Launch(func(cmd *exec.Cmd) (*devagent.Process, error) {
+		cmd.Args = append(cmd.Args, s.args...)
+		if a.output != nil {
+			cmd.Stdout, cmd.Stderr = a.output, a.output
+		}
+		return s.spawn(cmd)
+	}))
 }
 
 // up reports whether the agent's process exists. A process that is stopped by a signal
 // counts too.
-func (a *agent) up() bool { return a.foreign || a.proc != nil && a.proc.running() }
+func (a *agent) up() bool { return a.foreign || a.Running() }
 
 // leave ends the agent with SIGTERM and waits for its end.
 func (a *agent) leave() {
 	a.c.t.Helper()
-	if errors.Is(a.proc.cmd.Process.Signal(unix.SIGTERM), os.ErrProcessDone) {
-		return // it has just ended by itself; tell reports that if it is wrong
-	}
-	a.proc.meant = true
-	select {
-	case <-a.proc.done:
-	case <-time.After(formTime):
-		a.c.t.Fatalf("%s has not ended %s after SIGTERM", a.name, formTime)
+	// If it has just ended by itself, tell reports that.
+	if a.Cmd.Process.Signal(unix.SIGTERM) == nil && !a.Exits(formTime) {
+		a.c.t.Fatalf("%s has not ended %s after SIGTERM", a.Name, formTime)
 	}
 }
 
 func (a *agent) status() (raftlock.Status, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), askTime)
 	defer cancel()
-	return a.client.Status(ctx)
+	return a.Client.Status(ctx)
+}
+
+// shows waits until the agent answers with a status that is as wanted, and returns that.
+func (a *agent) shows(within time.Duration, what string, wanted func(raftlock.Status) bool) (st raftlock.Status) {
+	a.c.t.Helper()
+	until(a.c.t, within, what, func() (err error) {
+		if st, err = a.status(); err == nil && !wanted(st) {
+			err = fmt.Errorf("the status of %s is %+v", a.Name, st)
+		}
+		return err
+	})
+	return st
 }
 
 func (a *agent) get(lock string) (raftlock.LockInfo, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), readTime)
 	defer cancel()
-	return a.client.Get(ctx, lock)
+	return a.Client.Get(ctx, lock)
 }
 
 // list returns all locks whose names begin with prefix, and the log index of the last
@@ -291,7 +278,7 @@ func (a *agent) list(prefix string) (map[string]raftlock.LockInfo, uint64, error
 	defer cancel()
 	out, after := map[string]raftlock.LockInfo{}, ""
 	for {
-		page, err := a.client.List(ctx, raftlock.Filter{Prefix: prefix, After: after})
+		page, err := a.Client.List(ctx, raftlock.Filter{Prefix: prefix, After: after})
 		if err != nil {
 			return nil, 0, err
 		}
@@ -313,9 +300,9 @@ func (c *cluster) whole(within time.Duration, voters int) {
 		if !a.up() {
 			continue
 		}
-		until(c.t, max(time.Until(over), time.Second), a.name+" serves the whole cluster", func() error {
+		until(c.t, max(time.Until(over), time.Second), a.Name+" serves the whole cluster", func() error {
 			if !a.up() {
-				c.t.Fatalf("%s has ended by itself", a.name)
+				c.t.Fatalf("%s has ended by itself", a.Name)
 			}
 			st, err := a.status()
 			if err != nil {
@@ -396,7 +383,7 @@ func (c *cluster) roles() roles {
 
 func (c *cluster) agent(name string) *agent {
 	for _, a := range c.agents {
-		if a.name == name {
+		if a.Name == name {
 			return a
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -98,10 +99,10 @@ func acknowledgesNothing(c *cluster, prober *application, held, probes string, o
 func oneHistory(c *cluster, held string, token uint64, probes string) {
 	c.t.Helper()
 	for _, a := range c.agents {
-		until(c.t, formTime, a.name+" tells the same history", func() error {
+		until(c.t, formTime, a.Name+" tells the same history", func() error {
 			info, err := a.get(held)
 			if err == nil && info.Token != token {
-				c.t.Fatalf("%s: %+v; granted last was token %d", a.name, info, token)
+				c.t.Fatalf("%s: %+v; granted last was token %d", a.Name, info, token)
 			}
 			if err != nil {
 				return err
@@ -145,7 +146,7 @@ func stopLeader(c *cluster, n int) {
 	mover := r.voters[0].application().open(longTTL)
 	mover.lock(moving)
 
-	r.leader.proc.stop(t)
+	devagent.Suspend(t, r.leader.PID())
 	stopped := clock()
 	second := c.good(granted, "the next one's lock") // so there is another leader now
 	mover.must(order{Do: "unlock", Lock: moving})
@@ -153,7 +154,7 @@ func stopLeader(c *cluster, n int) {
 	asked := asker.begin(order{Do: "get", Lock: moving})
 	tried := asker.begin(order{Do: "lock", Try: true, Lock: held})
 	pass(200 * time.Millisecond) // until the requests are in the stopped agent's socket
-	r.leader.proc.signal(t, unix.SIGCONT)
+	send(t, r.leader.Process, unix.SIGCONT)
 
 	if read := c.outcome(asked, "a read"); read.Failure == nil && read.Info.Token < moved.Token {
 		t.Errorf("a read asked at %s tells %+v; token %d was granted before, at %s", read.Began, read.Info, moved.Token, moved.Ended)
@@ -170,7 +171,7 @@ func stopLeader(c *cluster, n int) {
 	for _, a := range c.agents {
 		info, err := a.get(held)
 		if err != nil || info.Token != second.Token {
-			t.Errorf("%s: %+v, %v; granted last was token %d", a.name, info, err, second.Token)
+			t.Errorf("%s: %+v, %v; granted last was token %d", a.Name, info, err, second.Token)
 		}
 	}
 	figure(t, "from the leader's stop to the next grant of a lock of TTL %s held there: %s", cutTTL, (second.Ended - stopped).Round(time.Millisecond))
@@ -199,7 +200,7 @@ func TestMajorityGone(t *testing.T) {
 	granted := next.wait("gone-0", 1)
 
 	for _, a := range away {
-		a.proc.kill()
+		a.Kill()
 	}
 	gone := clock()
 	asker := r.others[1].application()

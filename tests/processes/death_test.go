@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // A holder is killed. A waiter at another agent gets the lock milliseconds later. The
@@ -57,7 +59,7 @@ func killAndGrant(c *cluster, name string, ttl time.Duration, token uint64, hold
 	t.Helper()
 	granted := next.wait(name, 1)
 	killed := clock()
-	holder.proc.signal(t, unix.SIGKILL)
+	send(t, holder.proc, unix.SIGKILL)
 	second := c.good(granted, "the next one's lock")
 	took := second.Ended - killed
 	switch {
@@ -81,33 +83,31 @@ func TestKilledRunner(t *testing.T) {
 	// The shell's builtin echo writes each line with a single write, and needs no further
 	// process.
 	const append1 = `while :; do echo "$RAFTLOCK_TOKEN" >> "$0"; done`
-	start := func(a *agent) *process {
-		return home.start(t, spawn{
+	runner := func(a *agent) *devagent.Process {
+		return start(t, spawn{
 			path: program(toolProgram),
-			args: []string{"run", "--socket", a.socket, "--ttl", "30s", "appending", "--", "sh", "-c", append1, file},
-			log:  a.log,
+			args: []string{"run", "--socket", a.Socket, "--ttl", "30s", "appending", "--", "sh", "-c", append1, file},
+			log:  a.LogFile,
 		})
 	}
 	at := []*agent{r.others[0], r.voters[0], r.leader}
-	holder := start(at[0])
-	defer func() { holder.kill() }()
+	holder := runner(at[0])
+	defer func() { holder.Stop(unix.SIGKILL) }()
 	tokens := 1
 	until(t, formTime, "the first one appends", func() error { return distinct(file, tokens) })
 	var took []time.Duration
 	for n := range trials(t, 5) {
-		next := start(at[(n+1)%len(at)])
+		next := runner(at[(n+1)%len(at)])
 		c.waiters("appending", 1)
 		killed := clock()
-		holder.kill()
+		holder.Stop(unix.SIGKILL)
 		holder, tokens = next, tokens+1
 		until(t, formTime, "the next one appends", func() error { return distinct(file, tokens) })
 		took = append(took, clock()-killed)
 	}
-	holder.kill()
+	holder.Stop(unix.SIGKILL)
 	lines, err := inOrder(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	figure(t, "from the runner's kill to the next child's first line (looked for every 20ms): %s; %d lines in order", spread(took), lines)
 }
 

@@ -2,10 +2,8 @@ package processes
 
 import (
 	"bufio"
-	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"regexp"
@@ -46,7 +44,7 @@ func (d *demo) openPage() *demoPage {
 	d.t.Helper()
 	p := &demoPage{t: d.t}
 	until(d.t, formTime, "the demo tells of its page", func() error {
-		text, err := os.ReadFile(d.log.Name())
+		text, err := os.ReadFile(d.log)
 		if p.link = regexp.MustCompile(`http://127\.0\.0\.1:\d+/\w+/`).FindString(string(text)); err == nil && p.link == "" {
 			err = fmt.Errorf("it says %q", text)
 		}
@@ -54,10 +52,6 @@ func (d *demo) openPage() *demoPage {
 	})
 	p.client = &http.Client{Timeout: 3 * formTime, Transport: &http.Transport{
 		DisableKeepAlives: true,
-		DialContext: func(_ context.Context, network, address string) (c net.Conn, err error) {
-			home.do(func() { c, err = net.Dial(network, address) }) // the demo is in the network of this thread
-			return c, err
-		},
 	}}
 	states, err := p.client.Get(p.link + "state")
 	must(d.t, err)

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -33,10 +34,8 @@ func TestDemo(t *testing.T) {
 	figure(t, "from the holder's kill to the next one's grant: %s", spread(took))
 	storyOfTheLateWrite(t, d.openPage())
 
-	d.process.signal(t, unix.SIGINT)
-	select {
-	case <-d.process.done:
-	case <-time.After(formTime):
+	send(t, d.process, unix.SIGINT)
+	if !d.process.Exits(formTime) {
 		t.Fatalf("the demo has not ended %s after its interrupt", formTime)
 	}
 	for _, pid := range d.pids {
@@ -78,7 +77,7 @@ func TestDemoCutKeepsTheLeader(t *testing.T) {
 	p := d.openPage()
 	p.until("the first write", func() bool { return len(p.Book) > 0 })
 	for range 2 * runtime.NumCPU() {
-		defer home.start(t, spawn{path: "/bin/sh", args: []string{"-c", "while :; do :; done"}, log: d.log}).kill()
+		defer start(t, spawn{path: "/bin/sh", args: []string{"-c", "while :; do :; done"}, log: d.log}).Kill()
 	}
 	before := statusOf(t, d.agent("n1"))
 	p.do("cut", "f1")
@@ -102,27 +101,25 @@ func TestDemoCutKeepsTheLeader(t *testing.T) {
 // A demo is a running "raftlock demo" with its agents.
 type demo struct {
 	*cluster
-	process *process
+	process *devagent.Process
 	pids    []int // of the agents
-	log     *os.File
+	log     string
 }
 
 // startDemo starts a demo, and waits until its cluster is whole.
 func startDemo(t *testing.T) *demo {
 	t.Helper()
-	dir, err := os.MkdirTemp(runPath(), "demo")
-	must(t, err)
-	d := &demo{cluster: &cluster{t: t, dir: dir}}
-	d.log, err = os.Create(dir + ".log")
-	must(t, err)
-	d.process = home.start(t, spawn{
+	c := emptyCluster(t)
+	dir := filepath.Join(c.Dir, "demo")
+	d := &demo{cluster: c, log: dir + ".log"}
+	must(t, os.Mkdir(dir, 0o700))
+	d.process = start(t, spawn{
 		path: program(toolProgram), args: []string{"demo", "--voters", "5", "--forwarders", "2", "--dir", dir}, log: d.log,
 	})
 	t.Cleanup(func() {
-		d.process.kill()
+		d.process.Stop(unix.SIGKILL)
 		d.tell()
 		d.end()
-		_ = d.log.Close()
 	})
 	d.pids = join(d.cluster, d.process, filepath.Join(dir, "cluster.json"))
 	d.whole(2*formTime, 5)
@@ -130,7 +127,7 @@ func startDemo(t *testing.T) *demo {
 }
 
 // join reads the demo's file, and makes the agents in it the agents of c.
-func join(c *cluster, demo *process, file string) (pids []int) {
+func join(c *cluster, demo *devagent.Process, file string) (pids []int) {
 	c.t.Helper()
 	var told struct {
 		Agents []struct {
@@ -140,7 +137,7 @@ func join(c *cluster, demo *process, file string) (pids []int) {
 		} `json:"agents"`
 	}
 	until(c.t, formTime, "the demo tells of its agents", func() error {
-		if !demo.running() {
+		if !demo.Running() {
 			c.t.Fatal("the demo has ended by itself")
 		}
 		text, err := os.ReadFile(file)
@@ -156,7 +153,9 @@ func join(c *cluster, demo *process, file string) (pids []int) {
 	for _, one := range told.Agents {
 		client, err := raftlock.NewClient(raftlock.WithSocket(one.Socket))
 		must(c.t, err)
-		c.agents = append(c.agents, &agent{c: c, name: one.Name, socket: one.Socket, client: client, foreign: true})
+		c.t.Cleanup(func() { _ = client.Close() })
+		m := &devagent.Member{Name: one.Name, Agent: devagent.Agent{Socket: one.Socket, Client: client}}
+		c.agents = append(c.agents, &agent{Member: m, c: c, foreign: true})
 		pids = append(pids, one.PID)
 	}
 	return pids

@@ -64,6 +64,6 @@
 //	RAFTLOCK_TRACE     the file into which TestTrace writes its trace, as OTLP JSON
 //	RAFTLOCK_PYTHON    a Python that has the SDK (make python-venv makes one)
 //
-// It needs Linux 6.5, ip and tc (iproute2), curl, and either root or user
+// It needs Linux 6.5, ip and tc (iproute2), nsenter, curl, and either root or user
 // namespaces.
 package processes

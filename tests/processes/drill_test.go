@@ -1,7 +1,6 @@
 package processes
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -18,11 +18,11 @@ func (a *agent) apartFromProduction() (args []string) {
 	t := a.c.t
 	keyFile := filepath.Join(a.dir, "drill.key")
 	must(t, os.WriteFile(keyFile, []byte(newKeyLine(t)), 0o600))
-	for i := 0; i < len(a.args); i++ {
-		if a.args[i] == "--join" || a.args[i] == "--key-file" {
+	for i := 0; i < len(a.Flags); i++ {
+		if a.Flags[i] == "--join" || a.Flags[i] == "--key-file" {
 			i++
 		} else {
-			args = append(args, a.args[i])
+			args = append(args, a.Flags[i])
 		}
 	}
 	return append(args, "--key-file", keyFile)
@@ -32,12 +32,8 @@ func (a *agent) apartFromProduction() (args []string) {
 func saysAll(t *testing.T, agents []*agent, text string) {
 	t.Helper()
 	for _, a := range agents {
-		until(t, 2*formTime, fmt.Sprintf("%s says %q", a.name, text), func() error {
-			st, err := a.status()
-			if err == nil && (!strings.Contains(st.Doing, text) || text == "" && len(st.Conditions) > 0) {
-				err = errors.New(fmt.Sprint(st.Conditions, " ", st.Doing))
-			}
-			return err
+		a.shows(2*formTime, fmt.Sprintf("%s says %q", a.Name, text), func(st raftlock.Status) bool {
+			return strings.Contains(st.Doing, text) && (text != "" || len(st.Conditions) == 0)
 		})
 	}
 }
@@ -63,16 +59,10 @@ func TestDrillOnAClonedVoter(t *testing.T) {
 	}
 
 	// With its own key, nothing happens to production.
-	withProductionsKey := clone.args
-	clone.args = clone.apartFromProduction()
+	withProductionsKey := clone.Flags
+	clone.Flags = clone.apartFromProduction()
 	clone.start()
-	until(t, formTime, "the clone has no quorum", func() error {
-		st, err := clone.status()
-		if err == nil && (st.ClusterID == "" || st.Reach != "NO_QUORUM") {
-			err = errors.New(st.Reach)
-		}
-		return err
-	})
+	clone.shows(formTime, "the clone has no quorum", func(st raftlock.Status) bool { return st.ClusterID != "" && st.Reach == "NO_QUORUM" })
 	if out := clone.administers(0, []*agent{clone}, "recover", "--yes", "--now"); !strings.Contains(out, "even if it is healthy") {
 		t.Errorf("recover does not say that it can stop a healthy cluster:\n%s", out)
 	}
@@ -85,7 +75,7 @@ func TestDrillOnAClonedVoter(t *testing.T) {
 	clone.leave()
 	wait := filepath.Join(clone.data(), "recovery")
 	must(t, os.WriteFile(wait, fmt.Appendf(nil, `{"version":1,"wait":%d}`, time.Hour), 0o600))
-	clone.args = withProductionsKey
+	clone.Flags = withProductionsKey
 	clone.start()
 	saysAll(t, production, "more than one cluster in its gossip pool")
 	pass(10 * time.Second)
@@ -105,7 +95,7 @@ func TestDrillOnAClonedVoter(t *testing.T) {
 	if out := original.administers(75, nil, "disown"); !strings.Contains(out, "has a leader") {
 		t.Errorf("disown is refused for another reason: %s", out)
 	}
-	clone.proc.kill()
+	clone.Kill()
 	production[0].leave()
 	production[0].start()
 	saysAll(t, production, "a recovery has replaced this cluster")
@@ -121,13 +111,13 @@ func TestDrillOnAClonedVoter(t *testing.T) {
 	// Two new disks later, the drill's leader does not stop it again, but stops itself.
 	for _, a := range production {
 		if a != original {
-			a.proc.kill()
+			a.Kill()
 			must(t, os.RemoveAll(a.data()))
 			a.start()
 			saysAll(t, production, "")
 		}
 	}
-	original.proc.kill()
+	original.Kill()
 	others := slices.DeleteFunc(production, func(a *agent) bool { return a == original })
 	clone.start()
 	saysAll(t, []*agent{clone}, "has disowned it")

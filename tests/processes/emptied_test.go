@@ -9,13 +9,14 @@ import (
 	"testing"
 	"time"
 
+	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // returnsEmpty kills the agent, and starts it again at once without its data.
 func (a *agent) returnsEmpty() {
 	a.c.t.Helper()
-	a.proc.kill()
+	a.Kill()
 	must(a.c.t, os.RemoveAll(a.data()))
 	a.start()
 }
@@ -28,7 +29,7 @@ func TestEveryDiskIsLost(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, plan{agents: 2, expect: 1, forwarders: 1})
 	voter, survivor := c.agents[0], c.agents[1]
-	voter.args = voter.args[:len(voter.args)-2] // its last join target is the survivor
+	voter.Flags = voter.Flags[:len(voter.Flags)-2] // its last join target is the survivor
 	voter.start()
 	survivor.start()
 	c.whole(2*formTime, 1)
@@ -57,7 +58,7 @@ func TestEveryDiskIsLost(t *testing.T) {
 	}
 
 	token = voter.plainly("last", "second")
-	survivor.proc.kill()
+	survivor.Kill()
 	voter.waitsForInit()
 	voter.returnsEmpty()
 	pass(5 * time.Second) // longer than a founding takes
@@ -66,8 +67,8 @@ func TestEveryDiskIsLost(t *testing.T) {
 	}
 	voter.administers(0, nil, "init", "--yes")
 	backup := filepath.Join(t.TempDir(), "locks.snap")
-	voter.supervised(0, nil, "snapshot", "save", backup, "--admin-socket", voter.adminSocket())
-	voter.supervised(0, []*agent{voter}, "snapshot", "restore", backup, "--above", fmt.Sprint(token), "--yes", "--now", "--admin-socket", voter.adminSocket())
+	voter.supervised(0, nil, "snapshot", "save", backup, "--admin-socket", voter.AdminSocket)
+	voter.supervised(0, []*agent{voter}, "snapshot", "restore", backup, "--above", fmt.Sprint(token), "--yes", "--now", "--admin-socket", voter.AdminSocket)
 	if next := voter.plainly("reports", "third"); next <= token {
 		t.Errorf("after init, token %d follows token %d", next, token)
 	}
@@ -91,16 +92,10 @@ func TestOldHostOfAMovedSoleVoter(t *testing.T) {
 	old.start()
 	says := func(text string) {
 		t.Helper()
-		until(t, formTime, "the old host says what to do", func() error {
-			st, err := old.status()
-			if err == nil && !strings.Contains(st.Doing, text) {
-				err = errors.New(st.Doing)
-			}
-			return err
-		})
+		old.shows(formTime, "the old host says what to do", func(st raftlock.Status) bool { return strings.Contains(st.Doing, text) })
 	}
 	says("the other agent is the working member")
-	moved.proc.kill()
+	moved.Kill()
 	says("an outdated copy of the only voter")
 	if a := old.post("acquire", `{"key":"bank","owner":"bob","ttl":"30s","wait":"1s"}`); a.Success {
 		t.Errorf("the old host grants locks: %+v", a)

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 	"github.com/raftlock/raftlock/tests/processes/fire"
 	"github.com/raftlock/raftlock/tests/released"
@@ -36,7 +37,7 @@ func TestUnderFire(t *testing.T) {
 	}
 	f.small = []*agent{f.agents[0], f.agents[3]}
 	for _, a := range f.small {
-		data := filepath.Join(a.dir, "data")
+		data := a.data()
 		must(t, os.Mkdir(data, 0o700))
 		must(t, unix.Mount("tmpfs", data, "tmpfs", 0, "size=64m"))
 		t.Cleanup(func() { must(t, unix.Unmount(data, unix.MNT_DETACH)) })
@@ -62,7 +63,7 @@ func TestUnderFire(t *testing.T) {
 			a.cage = &cage{}
 		}
 	}
-	f.store = newStore(t, filepath.Join(f.dir, "store"))
+	f.store = newStore(t, filepath.Join(f.Dir, "store"))
 	t.Cleanup(func() {
 		for _, x := range f.customers {
 			x.kill()
@@ -126,7 +127,7 @@ func (f *underFire) formInHalves() {
 	for over := clock() + 5*time.Second; clock() < over; pass(time.Second) {
 		for _, a := range f.agents {
 			if st, err := a.status(); err == nil && st.ClusterID != "" {
-				f.t.Fatalf("%s made a cluster of a half: %+v", a.name, st)
+				f.t.Fatalf("%s made a cluster of a half: %+v", a.Name, st)
 			}
 		}
 	}
@@ -153,7 +154,7 @@ func (f *underFire) round(long time.Duration) {
 	}
 	f.calm()
 	for _, x := range f.customers {
-		if x.proc.running() {
+		if x.proc.Running() {
 			x.leave()
 		}
 	}
@@ -172,9 +173,9 @@ func (f *underFire) send(a *agent, kind, prefix string) {
 		ttl = 10 * time.Second
 	}
 	f.customers = append(f.customers, a.customer(load{
-		Name: name, Kind: kind, Log: filepath.Join(f.dir, name+".log"), Prefix: prefix, Hot: 4, Cold: 200,
+		Name: name, Kind: kind, Log: filepath.Join(f.Dir, name+".log"), Prefix: prefix, Hot: 4, Cold: 200,
 		TTL: ttl, Workers: 5, Pause: 50 * time.Millisecond, Seed: f.random.Uint64(),
-		Store: filepath.Join(f.dir, "store"),
+		Store: filepath.Join(f.Dir, "store"),
 	}))
 }
 
@@ -211,7 +212,7 @@ func (f *underFire) calm() {
 	for range 2 {
 		f.pass(500*time.Millisecond, 2*time.Second)
 		x := f.customers[f.random.IntN(len(f.customers))]
-		if !x.proc.running() {
+		if !x.proc.Running() {
 			continue
 		}
 		if f.random.IntN(2) == 0 {
@@ -221,9 +222,9 @@ func (f *underFire) calm() {
 			continue
 		}
 		f.strikes["stop a client"]++
-		x.proc.stop(f.t)
+		devagent.Suspend(f.t, x.proc.PID())
 		f.pass(0, 4*time.Second)
-		x.proc.signal(f.t, unix.SIGCONT)
+		send(f.t, x.proc, unix.SIGCONT)
 	}
 	f.quiet = append(f.quiet, fire.Span{From: from, To: clock()})
 }
@@ -244,7 +245,7 @@ func (f *underFire) serves() {
 				err = f.cluster.serves(st, 5)
 			}
 			if err != nil {
-				all = append(all, fmt.Errorf("%s: %w", a.name, err))
+				all = append(all, fmt.Errorf("%s: %w", a.Name, err))
 			}
 		}
 		return errors.Join(all...)
@@ -252,14 +253,14 @@ func (f *underFire) serves() {
 }
 
 func (f *underFire) revive(a *agent) {
-	text, err := os.ReadFile(a.log.Name())
-	must(f.t, err)
+	const logTail = 6 << 10
+	text := []byte(a.Log())
 	text = bytes.TrimSpace(text[max(0, len(text)-logTail):])
 	if bytes.Contains(text, []byte("\ngoroutine ")) {
-		f.t.Fatalf("%s panicked:\n%s", a.name, text)
+		f.t.Fatalf("%s panicked:\n%s", a.Name, text)
 	}
 	f.stops++
-	f.tellf("%s had ended by itself: %s", a.name, text[bytes.LastIndexByte(text, '\n')+1:])
+	f.tellf("%s had ended by itself: %s", a.Name, text[bytes.LastIndexByte(text, '\n')+1:])
 	a.start()
 }
 
@@ -308,7 +309,7 @@ func (f *underFire) judge() {
 		must(f.t, os.RemoveAll(x.Log)) // no error if there is none: the client may have been killed too early
 	}
 	for _, a := range f.agents {
-		must(f.t, a.log.Truncate(0))
+		must(f.t, os.Truncate(a.LogFile, 0))
 	}
 }
 

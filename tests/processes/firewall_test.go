@@ -2,7 +2,6 @@ package processes
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -96,10 +95,10 @@ func (x cell) try(t *testing.T, c *cluster) {
 	})
 	// On an overloaded machine a leader can also lose its majority, and then it says so.
 	if !deposed && leader != r.leader && r.leader.hasLogged("failed to contact quorum", "") != nil {
-		t.Errorf("%s was deposed", r.leader.name)
+		t.Errorf("%s was deposed", r.leader.Name)
 	}
 	if cutOff {
-		until(t, formTime, at.name+" logs an address that fails", func() error { return at.hasLogged("no leader is reachable", fmt.Sprint(":", peerPort)) })
+		until(t, formTime, at.Name+" logs an address that fails", func() error { return at.hasLogged("no leader is reachable", fmt.Sprint(":", peerPort)) })
 	} else {
 		statusOf(t, at)
 	}
@@ -124,7 +123,7 @@ func TestPortClosedOnEveryHost(t *testing.T) {
 	r.leader.block(t, closed)
 	pass(5 * time.Second)
 	if r.leader.hasLogged("handing over", "") == nil {
-		t.Errorf("%s has handed over", r.leader.name)
+		t.Errorf("%s has handed over", r.leader.Name)
 	}
 	for _, lift := range lifts {
 		lift()
@@ -141,9 +140,9 @@ func killLeadersUntil(c *cluster, winner *agent, r rule) {
 	for range 10 {
 		old := c.roles().leader
 		lift := winner.block(c.t, r)
-		old.proc.kill()
+		old.Kill()
 		until(c.t, formTime, "a third voter leads", func() error {
-			if name := statusOf(c.t, c.agents[len(c.agents)-1]).LeaderName; name == old.name || name == winner.name {
+			if name := statusOf(c.t, c.agents[len(c.agents)-1]).LeaderName; name == old.Name || name == winner.Name {
 				return errStill
 			}
 			return nil
@@ -156,36 +155,29 @@ func killLeadersUntil(c *cluster, winner *agent, r rule) {
 		lift()
 		until(c.t, formTime, "the cluster is healthy", func() error { return winner.tries(c.t, "status") })
 	}
-	c.t.Fatalf("%s has won no election", winner.name)
+	c.t.Fatalf("%s has won no election", winner.Name)
 }
 
 // statusOf waits until an agent reaches a leader, and returns its status.
-func statusOf(t testing.TB, a *agent) (st raftlock.Status) {
+func statusOf(t testing.TB, a *agent) raftlock.Status {
 	t.Helper()
-	until(t, formTime, a.name+" reaches a leader", func() (err error) {
-		if st, err = a.status(); err == nil && (!st.HasQuorum || st.LeaderName == "") {
-			err = errStill
-		}
-		return err
-	})
-	return st
+	return a.shows(formTime, a.Name+" reaches a leader", func(st raftlock.Status) bool { return st.HasQuorum && st.LeaderName != "" })
 }
 
 // hasLogged returns nil if a line of the agent's log has both texts.
 func (a *agent) hasLogged(message, detail string) error {
-	log, err := os.ReadFile(a.log.Name())
-	for line := range strings.Lines(string(log)) {
+	for line := range strings.Lines(a.Log()) {
 		if strings.Contains(line, message) && strings.Contains(line, detail) {
 			return nil
 		}
 	}
-	return errors.Join(errStill, err)
+	return errStill
 }
 
 // verdict returns the first line of "raftlock status".
 func (a *agent) verdict(t testing.TB) string {
 	p := a.types(t, "status")
-	_ = p.cmd.Wait() // it fails if the host is not healthy
+	<-p.Done() // it fails if the host is not healthy
 	line, _, _ := strings.Cut(p.out.String(), "\n")
 	return strings.Join(strings.Fields(line), " ")
 }
@@ -198,21 +190,21 @@ func grantAllTheTime(t *testing.T, agents []*agent) (stop func() time.Duration) 
 	t.Cleanup(all.Wait)
 	pauses := make([]time.Duration, len(agents))
 	for i, a := range agents {
-		s, err := raftlock.NewSession(t.Context(), raftlock.WithSocket(a.socket), raftlock.WithGrace(0), raftlock.WithTTL(longTTL))
+		s, err := raftlock.NewSession(t.Context(), raftlock.WithSocket(a.Socket), raftlock.WithGrace(0), raftlock.WithTTL(longTTL))
 		must(t, err)
 		all.Go(func() {
 			defer func() { _ = s.Close(context.Background()) }()
 			for last, done := clock(), false; !done; pass(50 * time.Millisecond) {
 				done = over.Err() != nil
 				ctx, cancel := context.WithTimeout(context.Background(), formTime)
-				lock, err := s.Lock(ctx, "at-"+a.name)
+				lock, err := s.Lock(ctx, "at-"+a.Name)
 				if err == nil {
 					pauses[i], last = max(pauses[i], clock()-last), clock()
 					err = lock.Unlock(ctx)
 				}
 				cancel()
 				if err != nil {
-					t.Errorf("a lock at %s: %v", a.name, err)
+					t.Errorf("a lock at %s: %v", a.Name, err)
 					return
 				}
 			}

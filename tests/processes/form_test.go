@@ -43,7 +43,7 @@ func TestOthersAloneFoundNothing(t *testing.T) {
 	}
 	c.net.split(t, cut)
 	for _, a := range others {
-		a.proc.kill()
+		a.Kill()
 	}
 	for _, a := range others {
 		a.start()
@@ -57,11 +57,11 @@ func TestOthersAloneFoundNothing(t *testing.T) {
 				continue // the agent is not up yet
 			}
 			if st.ClusterID != "" && st.ClusterID != c.id {
-				t.Fatalf("%s is of the new cluster %s; the old one is %s", a.name, st.ClusterID, c.id)
+				t.Fatalf("%s is of the new cluster %s; the old one is %s", a.Name, st.ClusterID, c.id)
 			}
 			for _, node := range st.Nodes {
 				if node.Role == "voter" && node.Alive {
-					t.Fatalf("%s, cut off, sees the voter %s alive", a.name, node.Name)
+					t.Fatalf("%s, cut off, sees the voter %s alive", a.Name, node.Name)
 				}
 			}
 		}
@@ -69,10 +69,10 @@ func TestOthersAloneFoundNothing(t *testing.T) {
 	for _, a := range others {
 		st, err := a.status()
 		if err != nil {
-			t.Fatalf("%s does not serve its socket: %v", a.name, err)
+			t.Fatalf("%s does not serve its socket: %v", a.Name, err)
 		}
 		if st.HasQuorum {
-			t.Errorf("%s, cut off, says that a leader proved to lead", a.name)
+			t.Errorf("%s, cut off, says that a leader proved to lead", a.Name)
 		}
 	}
 	c.net.heal(t)

@@ -3,9 +3,7 @@ package processes
 import (
 	"context"
 	"crypto/tls"
-	"fmt"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -46,9 +44,7 @@ func TestCrowdOfSilentHandshakes(t *testing.T) {
 				pass(200 * time.Millisecond)
 			}
 			figure(t, "the slowest of ten handshakes took %s", round(slowest))
-			log, err := os.ReadFile(v.log.Name())
-			must(t, err)
-			if n := strings.Count(string(log), "too many connections stall in their handshake"); n != 1 {
+			if n := strings.Count(v.Log(), "too many connections stall in their handshake"); n != 1 {
 				t.Errorf("the voter has warned %d times, want once", n)
 			}
 		})
@@ -56,14 +52,7 @@ func TestCrowdOfSilentHandshakes(t *testing.T) {
 }
 
 func limitedVoterWithTenants(t *testing.T, descriptors int) crowded {
-	c := newCluster(t, plan{agents: 1, expect: 1})
-	voter := c.agents[0]
-	tenants, err := devagent.NewTenants(voter.dir)
-	must(t, err)
-	limited := []string{"-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, descriptors), program(agentProgram)}
-	args := slices.Concat(limited, voter.args, tenants.ServerFlags(voter.args[slices.Index(voter.args, "--bind")+1]))
-	voter.proc = voter.on.start(t, spawn{path: "sh", args: args, log: voter.log})
-	c.whole(2*formTime, 1)
+	voter := voterWithTenants(t, func(a *agent) { a.mayOpen(descriptors) })
 	guard, err := trust.Open(trust.Config{KeyFile: voter.keyFile()})
 	must(t, err)
 	return crowded{voter, guard}

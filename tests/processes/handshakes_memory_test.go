@@ -31,7 +31,8 @@ func TestCrowdOfLargeHandshakes(t *testing.T) {
 	const fitting, tooMany = 1850, 7000 // protocols in a ClientHello
 	for _, c := range []struct{ certificates, protocols int }{{1024, tooMany}, {1024, fitting}, {128, fitting}} {
 		t.Run(fmt.Sprintf("%d certificates, %d protocols", c.certificates, c.protocols), func(t *testing.T) {
-			voter, host := voterWithTenants(t)
+			voter := voterWithTenants(t)
+			host := voter.address()
 			peerPort := net.JoinHostPort(host, "7950")
 			st, err := voter.status()
 			must(t, err)
@@ -52,12 +53,12 @@ func TestCrowdOfLargeHandshakes(t *testing.T) {
 			var crowd stallingCrowd
 			defer crowd.running.Wait()
 			defer cancel()
-			before, peak := memory(t, voter.proc.pid())>>10, 0
+			before, peak := memory(t, voter.PID())>>10, 0
 			crowd.add(ctx, c.certificates, peerPort, certificate)
 			crowd.add(ctx, peerSlots-c.certificates, peerPort, hello)
 			crowd.add(ctx, tenantSlots, host+devagent.TenantsPort, hello)
 			for ctx.Err() == nil {
-				peak = max(peak, memory(t, voter.proc.pid())>>10)
+				peak = max(peak, memory(t, voter.PID())>>10)
 				pass(20 * time.Millisecond)
 			}
 			figure(t, "%d stalled handshakes: the voter grew from %d to %d MiB", crowd.stalled.Load(), before, peak)
@@ -68,16 +69,19 @@ func TestCrowdOfLargeHandshakes(t *testing.T) {
 	}
 }
 
-func voterWithTenants(t *testing.T) (voter *agent, host string) {
+// voterWithTenants starts an only voter, after prepare has changed it.
+func voterWithTenants(t *testing.T, prepare ...func(*agent)) *agent {
 	c := newCluster(t, plan{agents: 1, expect: 1})
-	voter = c.agents[0]
-	host = voter.args[slices.Index(voter.args, "--bind")+1]
+	voter := c.agents[0]
 	tenants, err := devagent.NewTenants(voter.dir)
 	must(t, err)
-	args := slices.Concat(voter.args, tenants.ServerFlags(host))
-	voter.proc = voter.on.start(t, spawn{path: program(agentProgram), args: args, log: voter.log})
+	voter.Flags = append(voter.Flags, tenants.ServerFlags(voter.address())...)
+	for _, change := range prepare {
+		change(voter)
+	}
+	voter.start()
 	c.whole(2*formTime, 1)
-	return voter, host
+	return voter
 }
 
 // largeCertificate copies the public key that a port shows to anybody into a certificate with thousands of names.

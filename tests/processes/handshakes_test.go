@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -49,11 +48,11 @@ func newCrowded(t *testing.T, descriptors uint64) crowded {
 	needs.Long(t)
 	allowed := requireFiles(t, 2*handshakeCrowd)
 	c, key := newCluster(t, plan{agents: 3, expect: 3}), newKeyLine(t)
-	limited := []string{"-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, min(descriptors, allowed)), program(agentProgram)}
 	for _, a := range c.agents {
 		a.hasKeys(key)
-		all := slices.Concat(limited, a.args, []string{"--key-file", a.keyFile()})
-		a.proc = a.on.start(t, spawn{path: "sh", args: all, log: a.log})
+		a.mayOpen(int(min(descriptors, allowed)))
+		a.Flags = append(a.Flags, "--key-file", a.keyFile())
+		a.start()
 	}
 	c.whole(2*formTime, 3)
 	leader := c.roles().leader
@@ -63,7 +62,7 @@ func newCrowded(t *testing.T, descriptors uint64) crowded {
 }
 
 func (v crowded) at(p port) string {
-	return net.JoinHostPort(v.args[slices.Index(v.args, "--bind")+1], p.number)
+	return net.JoinHostPort(v.address(), p.number)
 }
 
 func (v crowded) term(t *testing.T) uint64 {
@@ -73,7 +72,7 @@ func (v crowded) term(t *testing.T) uint64 {
 }
 
 func (v crowded) descriptors(t *testing.T) int {
-	open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", v.proc.pid()))
+	open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", v.PID()))
 	must(t, err)
 	return len(open)
 }
@@ -155,7 +154,7 @@ func (v crowded) admitsCrowd(t *testing.T, p port) {
 	const crowd = handshakeCrowd
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	term, cpu, began := v.term(t), v.proc.cpu(t), time.Now()
+	term, cpu, began := v.term(t), v.cpu(t), time.Now()
 	var ready, diallers sync.WaitGroup
 	var through, dials atomic.Int64
 	ready.Add(crowd)
@@ -170,7 +169,7 @@ func (v crowded) admitsCrowd(t *testing.T, p port) {
 	}
 	diallers.Wait()
 	figure(t, "%s port: %d of %d diallers through in %s, with %d dials; the voter used %s of CPU time and %d MiB", p.name,
-		through.Load(), crowd, round(time.Since(began)), dials.Load(), v.proc.cpu(t)-cpu, memory(t, v.proc.pid())>>10)
+		through.Load(), crowd, round(time.Since(began)), dials.Load(), v.cpu(t)-cpu, memory(t, v.PID())>>10)
 	if int(through.Load()) < crowd || int(dials.Load()) > crowd*3/2 {
 		t.Error("want all through, with at most 1.5 dials each")
 	}

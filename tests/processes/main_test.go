@@ -65,7 +65,7 @@ func TestMain(m *testing.M) {
 // outerMain runs this binary again, in a network namespace and a mount namespace of its
 // own. Afterwards it removes the run's directory.
 func outerMain() int {
-	if missing := cmp.Or(needs.Missing("ip", "curl"), needs.Namespaces()); missing != "" {
+	if missing := cmp.Or(needs.Missing("ip", "nsenter", "curl"), needs.Namespaces()); missing != "" {
 		fmt.Println("left out: every test of this package needs", missing)
 		needs.Record(missing)
 		return 0
@@ -78,13 +78,9 @@ func outerMain() int {
 	if err := build(dir); err != nil {
 		return complain(err)
 	}
-	exe, err := os.Executable()
-	if err != nil {
-		return complain(err)
-	}
 	// The child is killed when the thread that has started it ends, so keep this thread.
 	runtime.LockOSThread()
-	cmd := exec.Command(exe, os.Args[1:]...)
+	cmd := exec.Command(self, os.Args[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	cmd.Env = append(os.Environ(), partEnv+"="+partTests, dirEnv+"="+dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS, Pdeathsig: unix.SIGKILL}
@@ -143,8 +139,6 @@ func testsMain(m *testing.M) int {
 	if err := ownMounts(); err != nil {
 		return complain(err)
 	}
-	home = newThread()
-	defer home.end()
 	if err := home.run("ip", "link", "set", "lo", "up"); err != nil {
 		return complain(err)
 	}
@@ -244,9 +238,8 @@ func build(dir string) error {
 }
 
 const (
-	root         = "../.." // the module's directory
-	agentProgram = "raftlock-sidecar"
-	toolProgram  = "raftlock"
+	root        = "../.." // the module's directory
+	toolProgram = "raftlock"
 )
 
 // program returns the path of a program that build has built.

@@ -32,7 +32,7 @@ func (a *agent) http(method, path, body string) (text string, status int, err er
 	ctx, cancel := context.WithTimeout(context.Background(), readTime)
 	defer cancel()
 	transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "unix", a.socket)
+		return (&net.Dialer{}).DialContext(ctx, "unix", a.Socket)
 	}}
 	defer transport.CloseIdleConnections()
 	r, err := http.NewRequestWithContext(ctx, method, "http://localhost"+path, strings.NewReader(body))
@@ -80,9 +80,9 @@ func (c *cluster) scrape() scrapes {
 		}
 		s, err := a.scrape()
 		if err != nil {
-			c.t.Fatalf("/metrics of %s: %v", a.name, err)
+			c.t.Fatalf("/metrics of %s: %v", a.Name, err)
 		}
-		out[a.name] = s
+		out[a.Name] = s
 	}
 	return out
 }
@@ -126,8 +126,8 @@ func (c *cluster) play(s story) {
 	until(c.t, 10*time.Second, s.name+" is counted", func() error {
 		after = c.scrape()
 		for series, by := range s.by {
-			if got := after[s.at.name][series] - before[s.at.name][series]; got != by {
-				return fmt.Errorf("%s of %s moved by %v, want %v", series, s.at.name, got, by)
+			if got := after[s.at.Name][series] - before[s.at.Name][series]; got != by {
+				return fmt.Errorf("%s of %s moved by %v, want %v", series, s.at.Name, got, by)
 			}
 			if got := after.sum(series) - before.sum(series); got != by {
 				return fmt.Errorf("%s of the cluster moved by %v, want %v", series, got, by)
@@ -211,8 +211,8 @@ func handOff(c *cluster, holder, next *application) {
 			{holder.at, releases, 1}, {holder.at, active, -1}, {holder.at, granted, 0},
 			{next.at, releases, 0}, {next.at, active, 1}, {next.at, granted, 1}, {next.at, "raftlock_waiters", -1},
 		} {
-			if got := after[want.at.name][want.series] - before[want.at.name][want.series]; got != want.by {
-				return fmt.Errorf("%s of %s moved by %v, want %v", want.series, want.at.name, got, want.by)
+			if got := after[want.at.Name][want.series] - before[want.at.Name][want.series]; got != want.by {
+				return fmt.Errorf("%s of %s moved by %v, want %v", want.series, want.at.Name, got, want.by)
 			}
 		}
 		after.print(c.t, "a hand-off", before)
@@ -227,7 +227,7 @@ func renewals(c *cluster, at *agent) {
 	before := c.scrape()
 	until(c.t, 20*time.Second, "renewals are counted", func() error {
 		after := c.scrape()
-		moved := after[at.name]["lock_renew_total"] - before[at.name]["lock_renew_total"]
+		moved := after[at.Name]["lock_renew_total"] - before[at.Name]["lock_renew_total"]
 		if moved < 3 {
 			return fmt.Errorf("%v so far", moved)
 		}
@@ -250,7 +250,7 @@ func plainThroughTwo(c *cluster, one, other *agent) {
 				body = `{"key":"p","owner":"me"}`
 			}
 			if text, status, err := a.http(http.MethodPost, "/locks/"+what, body); err != nil || status != http.StatusOK {
-				c.t.Fatalf("%s through %s: %d %s, %v", what, a.name, status, text, err)
+				c.t.Fatalf("%s through %s: %d %s, %v", what, a.Name, status, text, err)
 			}
 		}
 	}
@@ -277,28 +277,28 @@ func plainThroughTwo(c *cluster, one, other *agent) {
 func raftNumbers(c *cluster, r roles) {
 	c.t.Helper()
 	before := c.scrape()
-	for series := range before[r.others[0].name] {
+	for series := range before[r.others[0].Name] {
 		if strings.HasPrefix(series, "raft_") {
 			c.t.Errorf("%s on a forwarder", series)
 		}
 	}
-	if before[r.leader.name]["raft_state"] != 2 || before.sum("raft_state") != 2 {
+	if before[r.leader.Name]["raft_state"] != 2 || before.sum("raft_state") != 2 {
 		c.t.Errorf("raft_state is not 2 at the leader and 0 elsewhere: %v", before.sum("raft_state"))
 	}
-	term := before[r.leader.name]["raft_term"]
-	r.leader.proc.kill()
+	term := before[r.leader.Name]["raft_term"]
+	r.leader.Kill()
 	until(c.t, formTime, "another leader is seen in the numbers", func() error {
 		after := c.scrape()
 		for _, v := range r.voters {
-			if got := after[v.name]; got["raft_term"] <= term || got["raft_commit_index"] <= before[v.name]["raft_commit_index"] {
-				return fmt.Errorf("%s: term %v after %v, commit index %v", v.name, got["raft_term"], term, got["raft_commit_index"])
+			if got := after[v.Name]; got["raft_term"] <= term || got["raft_commit_index"] <= before[v.Name]["raft_commit_index"] {
+				return fmt.Errorf("%s: term %v after %v, commit index %v", v.Name, got["raft_term"], term, got["raft_commit_index"])
 			}
 		}
 		if after.sum("raft_state") != 2 {
 			return fmt.Errorf("states sum to %v", after.sum("raft_state"))
 		}
 		stood := func(s scrapes) float64 {
-			return s[r.voters[0].name]["raft_election_count"] + s[r.voters[1].name]["raft_election_count"]
+			return s[r.voters[0].Name]["raft_election_count"] + s[r.voters[1].Name]["raft_election_count"]
 		}
 		if stood(after) <= stood(before) {
 			return fmt.Errorf("nobody stood: %v", stood(after))

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // A nemesis is one kind of fault.
@@ -98,7 +100,7 @@ var nemeses = []nemesis{
 		if a == nil {
 			return nil
 		}
-		a.proc.kill()
+		a.Kill()
 		a.startAs(spawn{pidNamespace: true})
 		return func() {}
 	}},
@@ -107,10 +109,10 @@ var nemeses = []nemesis{
 		if a == nil {
 			return nil
 		}
-		a.proc.kill()
+		a.Kill()
 		guest := a.guest()
 		return func() {
-			guest.proc.kill()
+			guest.Kill()
 			a.start()
 		}
 	}},
@@ -120,7 +122,7 @@ var nemeses = []nemesis{
 		}
 		for _, a := range f.agents {
 			f.had[a] = true
-			a.proc.kill()
+			a.Kill()
 		}
 		return func() {
 			for _, a := range f.agents {
@@ -136,7 +138,7 @@ var nemeses = []nemesis{
 			f.had[a] = true
 			a.leave()
 			a.start()
-			until(f.t, 2*formTime, a.name+" answers again", func() error {
+			until(f.t, 2*formTime, a.Name+" answers again", func() error {
 				_, err := a.status()
 				return err
 			})
@@ -178,7 +180,7 @@ func (f *underFire) kill(a *agent) func() {
 	if a == nil {
 		return nil
 	}
-	a.proc.kill()
+	a.Kill()
 	return a.start
 }
 
@@ -186,8 +188,8 @@ func (f *underFire) stop(a *agent) func() {
 	if a == nil {
 		return nil
 	}
-	a.proc.stop(f.t)
-	return func() { _ = a.proc.cmd.Process.Signal(unix.SIGCONT) }
+	devagent.Suspend(f.t, a.PID())
+	return func() { a.Signal(unix.SIGCONT) }
 }
 
 func (f *underFire) cut(groups ...[]int) func() {
@@ -218,11 +220,12 @@ func (f *underFire) deafen(deaf, senders []*agent) func() {
 // guest starts another agent at a's address. It has a name and a data directory of its
 // own, but writes into a's log.
 func (a *agent) guest() *agent {
-	g := &agent{c: a.c, index: a.index, name: fmt.Sprintf("guest%d", a.index+1), on: a.on, log: a.log}
-	for _, arg := range a.args {
-		g.args = append(g.args, strings.ReplaceAll(arg, a.name, g.name))
-	}
-	must(a.c.t, os.MkdirAll(filepath.Join(a.c.dir, g.name), 0o700))
+	name := fmt.Sprintf("guest%d", a.index+1)
+	g := &agent{c: a.c, index: a.index, on: a.on}
+	var err error
+	g.Member, err = a.c.Define(name, a.Flags[slices.Index(a.Flags, "--bind"):]...)
+	must(a.c.t, err)
+	g.LogFile = a.LogFile
 	g.start()
 	return g
 }

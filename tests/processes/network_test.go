@@ -1,11 +1,18 @@
 package processes
 
 import (
+	"cmp"
 	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // A network connects agents that each have a network namespace. Each agent has a pair of
@@ -19,35 +26,68 @@ type network struct {
 	made  int // how many bridges there are
 }
 
-// newNetwork makes n network namespaces, and a thread in each.
-func newNetwork(t testing.TB, name string, n int) (*network, []*thread) {
+// newNetwork makes n network namespaces.
+func newNetwork(t testing.TB, name string, n int) (*network, []namespace) {
 	t.Helper()
 	w := &network{name: name}
 	must(t, w.ensure(1))
-	var threads []*thread
+	var namespaces []namespace
 	for i := range n {
-		h := newThread()
-		t.Cleanup(h.end)
-		var err error
-		h.do(func() { err = unix.Unshare(unix.CLONE_NEWNET) })
-		must(t, err)
+		keeper := exec.Command("sleep", "infinity")
+		keeper.SysProcAttr = &unix.SysProcAttr{Cloneflags: unix.CLONE_NEWNET}
+		h := namespace(fmt.Sprint(devagent.Run(t, keeper).PID()))
 		port := fmt.Sprintf("%sp%d", name, i)
-		must(t, home.run("ip", "link", "add", port, "type", "veth", "peer", "name", "eth0", "netns", fmt.Sprint(h.tid)))
+		must(t, home.run("ip", "link", "add", port, "type", "veth", "peer", "name", "eth0", "netns", string(h)))
 		must(t, home.run("ip", "link", "set", port, "up", "master", w.bridge(0)))
-		must(t, h.run("ip", "link", "set", "lo", "up"))
-		must(t, h.run("ip", "addr", "add", w.address(i)+"/24", "dev", "eth0"))
-		must(t, h.run("ip", "link", "set", "eth0", "up"))
+		must(t, h.feed("link set lo up\naddr add "+w.address(i)+"/24 dev eth0\nlink set eth0 up\n", "ip", "-batch", "-"))
 		w.ports = append(w.ports, port)
-		threads = append(threads, h)
+		namespaces = append(namespaces, h)
 	}
-	return w, threads
+	return w, namespaces
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
+// A namespace is a network namespace, named by the id of a process in it.
+type namespace string
+
+// home is the run's own network namespace.
+const home namespace = ""
+
+// command returns a command that runs in the namespace. nsenter replaces itself with the program.
+func (n namespace) command(words ...string) *exec.Cmd {
+	if n != home {
+		words = append([]string{"nsenter", "--net", "--target", string(n)}, words...)
 	}
+	return exec.Command(words[0], words[1:]...)
+}
+
+func (n namespace) run(words ...string) error { return n.feed("", words...) }
+
+// feed runs a command with text as its input, and waits for its end.
+func (n namespace) feed(text string, words ...string) error {
+	cmd := n.command(words...)
+	cmd.Stdin = strings.NewReader(text)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", strings.Join(words, " "), err, out)
+	}
+	return nil
+}
+
+// socket opens a socket in the namespace.
+func (n namespace) socket(domain, kind, protocol int) (fd int, err error) {
+	file, err := os.Open("/proc/" + cmp.Or(string(n), "thread-self") + "/ns/net")
+	if err != nil {
+		return 0, err
+	}
+	defer file.Close()
+	var opening sync.WaitGroup
+	opening.Go(func() {
+		runtime.LockOSThread() // for good, so that no other goroutine runs in the namespace
+		if err = unix.Setns(int(file.Fd()), unix.CLONE_NEWNET); err == nil {
+			fd, err = unix.Socket(domain, kind, protocol)
+		}
+	})
+	opening.Wait()
+	return fd, err
 }
 
 func (w *network) address(i int) string { return fmt.Sprintf("10.77.0.%d", i+1) }

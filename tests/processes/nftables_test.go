@@ -34,7 +34,7 @@ func (a *agent) block(t testing.TB, r rule) (lift func()) {
 	t.Helper()
 	needs.Programs(t, "nft")
 	if a.c.net == nil {
-		t.Fatalf("%s has no network namespace of its own", a.name)
+		t.Fatalf("%s has no network namespace of its own", a.Name)
 	}
 	hook, match := "input", "iifname eth0"
 	if r.direction == "out" {

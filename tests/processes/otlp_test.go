@@ -38,9 +38,7 @@ type receiver struct {
 
 func newReceiver(t testing.TB) *receiver {
 	t.Helper()
-	var l net.Listener
-	var err error
-	home.do(func() { l, err = net.Listen("tcp", "127.0.0.1:0") })
+	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	r := &receiver{endpoint: "http://" + l.Addr().String()}
 	g := grpc.NewServer()

@@ -1,7 +1,6 @@
 package processes
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"testing"
@@ -9,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -23,8 +23,8 @@ func (a *agent) unread() {
 	must(a.c.t, err)
 	_, err = write.Write(make([]byte, size))
 	must(a.c.t, err)
-	must(a.c.t, a.log.Close())
-	a.log = write
+	a.c.t.Cleanup(func() { _ = write.Close() })
+	a.output = write
 }
 
 // Nobody reads the logs of three voters. They must still elect a leader, and another one
@@ -37,7 +37,7 @@ func TestVotersWhoseLogNobodyReads(t *testing.T) {
 	p := plan{agents: 3, expect: 3}
 	c := newCluster(t, p)
 	for _, a := range c.agents {
-		a.args = append(a.args, "--log-level", "debug") // so that they try to log a lot
+		a.Flags = append(a.Flags, "--log-level", "debug") // so that they try to log a lot
 		a.unread()
 	}
 	c.form(p)
@@ -45,13 +45,9 @@ func TestVotersWhoseLogNobodyReads(t *testing.T) {
 	holder := r.voters[0].application().open(10 * time.Second)
 	holder.lock("kept")
 	killed := clock()
-	r.leader.proc.kill()
-	until(t, formTime, "another leader", func() error {
-		st, err := r.voters[0].status()
-		if err == nil && (!st.HasQuorum || st.LeaderName == "" || st.LeaderName == r.leader.name) {
-			err = errors.New("none yet")
-		}
-		return err
+	r.leader.Kill()
+	r.voters[0].shows(formTime, "another leader", func(st raftlock.Status) bool {
+		return st.HasQuorum && st.LeaderName != "" && st.LeaderName != r.leader.Name
 	})
 	elected := clock() - killed
 	if limit := 10 * time.Second; elected > limit {
@@ -66,8 +62,8 @@ func TestVotersWhoseLogNobodyReads(t *testing.T) {
 		began := clock()
 		a.leave()
 		took = max(took, clock()-began)
-		if got := a.proc.cmd.ProcessState.String(); got != "exit status 0" {
-			t.Errorf("%s ended with %s", a.name, got)
+		if got := a.Cmd.ProcessState.String(); got != "exit status 0" {
+			t.Errorf("%s ended with %s", a.Name, got)
 		}
 	}
 	if limit := 10 * time.Second; took > limit {

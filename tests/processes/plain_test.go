@@ -70,7 +70,7 @@ func (a *agent) startCurl(path string, more ...string) *curl {
 func (a *agent) startCurlAs(user *syscall.Credential, path string, more ...string) *curl {
 	a.c.t.Helper()
 	x := &curl{}
-	args := append([]string{"--silent", "--show-error", "--path-as-is", "--unix-socket", a.socket,
+	args := append([]string{"--silent", "--show-error", "--path-as-is", "--unix-socket", a.Socket,
 		"--write-out", "\n%{http_code}", "http://localhost" + path}, more...)
 	x.cmd = exec.Command("curl", args...)
 	x.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: user}
@@ -244,7 +244,7 @@ func TestCurlKeepsItsPlace(t *testing.T) {
 	c.waiters("place", 1)
 	behind := other.startCurl("/locks/acquire", "--data", `{"key":"place","owner":"three","ttl":"1m","wait":"1m"}`)
 	c.waiters("place", 2)
-	at.proc.kill()
+	at.Kill()
 	again := other.startCurl("/locks/acquire", "--data", ask)
 	// The repeat takes over the wait that the dead agent has left in the queue.
 	c.waiters("place", 2)
@@ -287,7 +287,7 @@ func TestCrowdOfConnections(t *testing.T) {
 	var other *syscall.Credential // nil without root: only root can become another user
 	if hasOtherUsers(t) {
 		other = &syscall.Credential{Uid: 65534, Gid: uint32(os.Getegid())}
-		for _, dir := range []string{runPath(), c.dir, a.dir} {
+		for _, dir := range []string{runPath(), c.Dir, a.dir} {
 			must(t, os.Chmod(dir, 0o710))
 		}
 	}
@@ -311,7 +311,7 @@ func TestCrowdOfConnections(t *testing.T) {
 				fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 				must(t, err)
 				open = append(open, fd)
-				must(t, unix.Connect(fd, &unix.SockaddrUnix{Name: a.socket}))
+				must(t, unix.Connect(fd, &unix.SockaddrUnix{Name: a.Socket}))
 				_, _ = unix.Write(fd, []byte(kind.said)) // it may be closed already
 			}
 			began := time.Now()
@@ -323,7 +323,7 @@ func TestCrowdOfConnections(t *testing.T) {
 				t.Errorf("another user reads %s", read.Raw)
 			}
 			a.post("release", body).is(t, http.StatusOK, "")
-			rss := memory(t, a.proc.cmd.Process.Pid)
+			rss := memory(t, a.PID())
 			figure(t, "beside %d %s connections: an acquire in %s, agent %d MiB", crowd, kind.name, took.Round(time.Millisecond), rss>>10)
 			if rss > rssMax {
 				t.Errorf("the agent has %d KiB", rss)
@@ -339,7 +339,7 @@ func TestLimitsOfAUser(t *testing.T) {
 	c := newCluster(t, plan{agents: 1, expect: 1})
 	a := c.agents[0]
 	const burst = 300 // not too few, because the test also asks while the cluster forms
-	a.args = append(a.args, "--limit-rate", "1", "--limit-burst", fmt.Sprint(burst), "--limit-concurrent", "4")
+	a.Flags = append(a.Flags, "--limit-rate", "1", "--limit-burst", fmt.Sprint(burst), "--limit-concurrent", "4")
 	a.start()
 	c.whole(2*formTime, 1)
 	held := a.post("acquire", `{"key":"limit","owner":"me","ttl":"5m"}`).is(t, 200, "")
@@ -365,7 +365,7 @@ func TestLimitsOfAUser(t *testing.T) {
 	})
 	// One curl sends many requests, faster than the limit of one per second allows.
 	began := clock()
-	many, err := exec.Command("curl", "--silent", "--unix-socket", a.socket, "--output", "/dev/null",
+	many, err := exec.Command("curl", "--silent", "--unix-socket", a.Socket, "--output", "/dev/null",
 		"--write-out", "%{http_code} %header{retry-after}\n", fmt.Sprintf("http://localhost/locks/other[1-%d]", 3*burst)).Output()
 	must(t, err)
 	if !strings.Contains(string(many), "404 \n") || !strings.Contains(string(many), "429 1\n") {

@@ -2,7 +2,6 @@ package processes
 
 import (
 	"context"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -68,25 +67,25 @@ type pace struct {
 
 func (p *pace) run(stop context.Context, t testing.TB, at *agent) {
 	ctx := context.WithoutCancel(stop)
-	s, err := raftlock.NewSession(ctx, raftlock.WithSocket(at.socket), raftlock.WithGrace(0), raftlock.WithTTL(longTTL))
+	s, err := raftlock.NewSession(ctx, raftlock.WithSocket(at.Socket), raftlock.WithGrace(0), raftlock.WithTTL(longTTL))
 	if err != nil {
-		t.Errorf("open a session at %s: %v", at.name, err)
+		t.Errorf("open a session at %s: %v", at.Name, err)
 		return
 	}
 	for stop.Err() == nil {
-		l, err := s.Lock(ctx, "pace-"+at.name)
+		l, err := s.Lock(ctx, "pace-"+at.Name)
 		if err == nil {
 			err = l.Unlock(ctx)
 		}
 		if err != nil {
-			t.Errorf("lock and unlock at %s: %v", at.name, err)
+			t.Errorf("lock and unlock at %s: %v", at.Name, err)
 			break
 		}
 		p.turned()
 		pass(5 * time.Millisecond)
 	}
 	if err := s.Close(ctx); err != nil {
-		t.Errorf("close the session at %s: %v", at.name, err)
+		t.Errorf("close the session at %s: %v", at.Name, err)
 	}
 }
 
@@ -130,7 +129,7 @@ func TestKilledLeaderIsReplacedAtOnce(t *testing.T) {
 		for _, p := range paces {
 			p.pause()
 		}
-		leader.proc.kill()
+		leader.Kill()
 		until(t, formTime, "another leads", func() error {
 			if now := c.roles().leader; now == leader {
 				return errStill
@@ -149,10 +148,7 @@ func TestKilledLeaderIsReplacedAtOnce(t *testing.T) {
 		c.whole(formTime, 5)
 	}
 	figure(t, "longest pause of an application's locks after another agent, which led, was killed: %s", spread(longest))
-	if !slices.ContainsFunc(c.agents, func(a *agent) bool {
-		text, err := os.ReadFile(a.log.Name())
-		return err == nil && strings.Contains(string(text), "starting an election early")
-	}) {
+	if !slices.ContainsFunc(c.agents, func(a *agent) bool { return strings.Contains(a.Log(), "starting an election early") }) {
 		t.Error("the voters always waited for the heartbeats of a dead leader")
 	}
 }

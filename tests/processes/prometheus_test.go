@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -52,24 +53,19 @@ func startPrometheus(t *testing.T, faster time.Duration, agents ...*agent) *prom
 	settings := "global: {scrape_interval: 1s, evaluation_interval: 500ms}\nrule_files: [alerts.yaml]\n" +
 		"scrape_configs:\n- job_name: raftlock\n  static_configs:\n"
 	for _, a := range agents {
-		settings += fmt.Sprintf("  - {targets: [%q], labels: {instance: %s}}\n", a.overTCP(t), a.name)
+		settings += fmt.Sprintf("  - {targets: [%q], labels: {instance: %s}}\n", a.overTCP(t), a.Name)
 	}
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "alerts.yaml"), []byte(rules), 0o600))
 	must(t, os.WriteFile(filepath.Join(dir, "prometheus.yaml"), []byte(settings), 0o600))
-	log, err := os.Create(filepath.Join(dir, "log"))
-	must(t, err)
 	p := &prometheus{t: t, address: fmt.Sprintf("127.%d.0.1:9090", clusters.Add(1))}
-	server := home.start(t, spawn{path: path, log: log, args: []string{
+	server := devagent.Run(t, exec.Command(path,
 		"--config.file", filepath.Join(dir, "prometheus.yaml"), "--storage.tsdb.path", filepath.Join(dir, "data"), "--web.listen-address", p.address,
-	}})
+	))
 	t.Cleanup(func() {
-		if !server.running() {
-			text, _ := os.ReadFile(log.Name())
-			t.Errorf("Prometheus has ended by itself:\n%s", text)
+		if server.EndedByItself() {
+			t.Error("Prometheus has ended by itself")
 		}
-		server.kill()
-		_ = log.Close()
 	})
 	until(t, alertTime, "Prometheus scrapes all agents", func() error {
 		up, err := p.query("raftlock_serving")
@@ -89,7 +85,7 @@ func (a *agent) overTCP(t testing.TB) string {
 			r.Out.URL.Scheme, r.Out.URL.Host, r.Out.Host = "http", "localhost", "localhost"
 		},
 		Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", a.socket)
+			return new(net.Dialer).DialContext(ctx, "unix", a.Socket)
 		}},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) },
 	})

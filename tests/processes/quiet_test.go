@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -51,7 +52,7 @@ func TestQuietRenewalsAndStoppedProcesses(t *testing.T) {
 	stopped := clock()
 	var gone []string
 	for n, a := range lone[:few] {
-		a.proc.stop(t)
+		devagent.Suspend(t, a.proc.PID())
 		for m := range locksEach {
 			gone = append(gone, fmt.Sprintf("quiet-lone%d-0/%d", n, m))
 		}
@@ -103,9 +104,9 @@ func quiet(t *testing.T, r roles, at *agent, sessions int) (all map[string]strin
 	if len(before) != sessions*locksEach {
 		t.Fatalf("%d locks are held, not %d", len(before), sessions*locksEach)
 	}
-	began, agentUsed, leaderUsed := clock(), at.proc.cpu(t), r.leader.proc.cpu(t)
+	began, agentUsed, leaderUsed := clock(), at.cpu(t), r.leader.cpu(t)
 	pass(span(t, "RAFTLOCK_QUIET", quietTTL+2*time.Second))
-	took, agentUsed, leaderUsed := clock()-began, at.proc.cpu(t)-agentUsed, r.leader.proc.cpu(t)-leaderUsed
+	took, agentUsed, leaderUsed := clock()-began, at.cpu(t)-agentUsed, r.leader.cpu(t)-leaderUsed
 	after, to, err := at.list("quiet-")
 	must(t, err)
 	all = map[string]string{}

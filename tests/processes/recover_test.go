@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/guard"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
@@ -16,7 +17,7 @@ import (
 // administers is supervised for a command below "raftlock admin".
 func (a *agent) administers(status int, up []*agent, args ...string) string {
 	a.c.t.Helper()
-	return a.supervised(status, up, append([]string{"admin", "--admin-socket", a.adminSocket()}, args...)...)
+	return a.supervised(status, up, append([]string{"admin", "--admin-socket", a.AdminSocket}, args...)...)
 }
 
 // supervised starts a command of the CLI at the agent, and waits for its end. Meanwhile it starts
@@ -25,20 +26,14 @@ func (a *agent) supervised(status int, up []*agent, args ...string) string {
 	t := a.c.t
 	t.Helper()
 	p := a.types(t, args...)
-	ended := make(chan struct{})
-	go func() {
-		_ = p.cmd.Wait() // exits looks at the status
-		close(ended)
-	}()
 	for {
 		select {
-		case <-ended:
+		case <-p.Done():
 			return p.exits(status) + p.errors.String()
 		case <-time.After(100 * time.Millisecond):
 		}
 		for _, b := range up {
-			if !b.proc.running() {
-				b.proc.meant = true
+			if !b.Running() {
 				b.start()
 			}
 		}
@@ -82,17 +77,11 @@ func TestMajorityIsLost(t *testing.T) {
 
 	lost := append(r.voters[1:], r.leader)
 	for _, a := range lost {
-		a.proc.kill()
+		a.Kill()
 	}
 	last.leave() // an administrator restarts everything first
 	last.start()
-	until(t, formTime, "it says that there is no quorum", func() error {
-		st, err := last.status()
-		if err == nil && st.Reach != "NO_QUORUM" {
-			err = errors.New(st.Reach)
-		}
-		return err
-	})
+	last.shows(formTime, "it says that there is no quorum", func(st raftlock.Status) bool { return st.Reach == "NO_QUORUM" })
 	out := last.administers(0, []*agent{last}, "recover", "--yes", "--now")
 	t.Log(out)
 	last.logsCaller(`recovery" now=true empty=false above=0`)
@@ -114,8 +103,8 @@ func TestMajorityIsLost(t *testing.T) {
 	say := func() {
 		t.Helper()
 		for _, a := range lost[2:] {
-			until(t, formTime, a.name+" says what to do", func() error {
-				if !a.proc.running() {
+			until(t, formTime, a.Name+" says what to do", func() error {
+				if !a.Running() {
 					a.start()
 				}
 				st, err := a.status()

@@ -49,13 +49,13 @@ func TestEveryHostIsReplacedThreeTimes(t *testing.T) {
 		replace func(i int)
 	}{
 		{"switched off, then a new host", func(i int) {
-			must(t, first[i].proc.cmd.Process.Signal(unix.SIGSTOP)) // it does not even close its connections
+			must(t, first[i].Cmd.Process.Signal(unix.SIGSTOP)) // it does not even close its connections
 			second[i].start()
 			second[i].awaitReady()
-			first[i].proc.kill()
+			first[i].Kill()
 		}},
 		{"killed, then the same host with an empty disk", func(i int) {
-			second[i].proc.kill()
+			second[i].Kill()
 			must(t, os.RemoveAll(filepath.Join(second[i].dir, "data")))
 			second[i].start()
 			second[i].awaitReady()
@@ -87,11 +87,11 @@ func (a *agent) awaitReady() {
 	a.c.t.Helper()
 	client := http.Client{Timeout: askTime, Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", a.socket)
+			return new(net.Dialer).DialContext(ctx, "unix", a.Socket)
 		},
 	}}
 	defer client.CloseIdleConnections()
-	until(a.c.t, 2*formTime, a.name+" is ready", func() error {
+	until(a.c.t, 2*formTime, a.Name+" is ready", func() error {
 		r, err := client.Get("http://localhost/readyz")
 		if err != nil {
 			return err
@@ -107,9 +107,9 @@ func (a *agent) awaitReady() {
 
 // runSlowly takes and releases a lock twenty times a second.
 func (p *pace) runSlowly(stop context.Context, t testing.TB, at *agent) {
-	s, err := raftlock.NewSession(stop, raftlock.WithSocket(at.socket), raftlock.WithGrace(0), raftlock.WithTTL(longTTL))
+	s, err := raftlock.NewSession(stop, raftlock.WithSocket(at.Socket), raftlock.WithGrace(0), raftlock.WithTTL(longTTL))
 	if err != nil {
-		t.Errorf("open a session at %s: %v", at.name, err)
+		t.Errorf("open a session at %s: %v", at.Name, err)
 		return
 	}
 	for err == nil {
@@ -121,7 +121,7 @@ func (p *pace) runSlowly(stop context.Context, t testing.TB, at *agent) {
 		pass(50 * time.Millisecond)
 	}
 	if stop.Err() == nil {
-		t.Errorf("lock and unlock at %s: %v", at.name, err)
+		t.Errorf("lock and unlock at %s: %v", at.Name, err)
 	}
 	_ = s.Close(stop) // the agent is killed next
 }

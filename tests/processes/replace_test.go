@@ -43,12 +43,12 @@ func TestDeadVotersAreReplaced(t *testing.T) {
 			led = ", the leader,"
 		}
 		killed := clock()
-		victim.proc.kill()
-		until(t, 2*formTime, victim.name+" is replaced", func() error { return c.repaired(spared[0], 5) })
+		victim.Kill()
+		until(t, 2*formTime, victim.Name+" is replaced", func() error { return c.repaired(spared[0], 5) })
 		took = append(took, clock()-killed)
-		pause := w.check(fmt.Sprintf("when %s died", victim.name))
+		pause := w.check(fmt.Sprintf("when %s died", victim.Name))
 		figure(t, "%s%s died: five living voters after %s; longest pause of an application's locks: %s",
-			victim.name, led, round(clock()-killed), round(pause))
+			victim.Name, led, round(clock()-killed), round(pause))
 	}
 	w.leave()
 	figure(t, "from a voter's death to five living voters: %s", spread(took))

@@ -27,7 +27,7 @@ func TestProcessDiesWhileItsAgentIsAway(t *testing.T) {
 		next := r.voters[0].application().open(longTTL)
 		first := holder.lock("orphaned")
 		granted := next.wait("orphaned", 1)
-		at.proc.kill()
+		at.Kill()
 		pass(time.Second)
 		holder.kill()
 		pass(500 * time.Millisecond)
@@ -71,7 +71,7 @@ func TestAgentRestartsUnderALivingHolder(t *testing.T) {
 			holder.must(order{Do: "watch", Lock: "kept"})
 			next := r.voters[0].application().open(longTTL)
 			queue := []<-chan answer{next.wait("kept", 1)}
-			at.proc.kill()
+			at.Kill()
 			at.startAs(test.as)
 			c.whole(formTime, 5)
 			pass(time.Second) // if the agent were to end the session wrongly, it would do so by now
@@ -86,7 +86,7 @@ func TestAgentRestartsUnderALivingHolder(t *testing.T) {
 			})
 			// If the holder dies now, the agent must still notice that at once.
 			killed := clock()
-			holder.proc.signal(t, unix.SIGKILL)
+			send(t, holder.proc, unix.SIGKILL)
 			got := c.good(queue[0], "the next one's lock")
 			figure(t, "from the holder's kill after the restart to the grant: %s", (got.Ended - killed).Round(10*time.Microsecond))
 			if got.Ended-killed > 5*time.Second {
@@ -94,7 +94,7 @@ func TestAgentRestartsUnderALivingHolder(t *testing.T) {
 			}
 			c.dismiss()
 			// Restart the agent as it was before, because other tests use this cluster too.
-			at.proc.kill()
+			at.Kill()
 			at.start()
 			c.whole(formTime, 5)
 		})
@@ -113,7 +113,7 @@ func TestResumeFromAnotherProcessIsRefused(t *testing.T) {
 	session, secret := parsePass(t, holder.must(order{Do: "pass"}).Pass)
 	for _, at := range []*agent{r.others[0], r.others[1], r.leader} {
 		if reason := resume(t, at, session, secret); reason != api.Reason_REASON_DENIED {
-			t.Errorf("another process with id and secret was answered %s by %s", reason, at.name)
+			t.Errorf("another process with id and secret was answered %s by %s", reason, at.Name)
 		}
 	}
 	stillHeld(c, holder, "mine", first, nil)
@@ -131,7 +131,7 @@ const shortTTL = 5 * time.Second
 // resume tries to resume a session from this process, and returns the reason in the answer.
 func resume(t testing.TB, at *agent, session, secret []byte) api.Reason {
 	t.Helper()
-	conn, err := grpc.NewClient("unix:"+at.socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient("unix:"+at.Socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	must(t, err)
 	defer func() { _ = conn.Close() }()
 	ctx, cancel := context.WithTimeout(context.Background(), formTime)

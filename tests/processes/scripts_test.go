@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -48,7 +49,7 @@ func (p *typed) granted(lock string, at *agent) uint64 {
 	if strings.Contains(p.errors.String(), "warning") {
 		p.t.Errorf("%s: %s", lock, &p.errors)
 	}
-	_ = at.types(p.t, "release", lock, "--token", fmt.Sprint(token)).cmd.Wait()
+	<-at.types(p.t, "release", lock, "--token", fmt.Sprint(token)).Done()
 	return token
 }
 
@@ -56,8 +57,8 @@ func (p *typed) granted(lock string, at *agent) uint64 {
 func TestScriptsKeepTheirPlace(t *testing.T) {
 	for name, fault := range map[string]func(r roles){
 		"agent stopped": func(r roles) { r.others[0].leave(); r.others[0].start() },
-		"agent killed":  func(r roles) { r.others[0].proc.kill(); r.others[0].start() },
-		"leader killed": func(r roles) { r.leader.proc.kill(); r.leader.start() },
+		"agent killed":  func(r roles) { r.others[0].Kill(); r.others[0].start() },
+		"leader killed": func(r roles) { r.leader.Kill(); r.leader.start() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := usual(t)
@@ -94,14 +95,14 @@ func TestScriptsQueueAgain(t *testing.T) {
 			return r.others[0].start
 		},
 		"no quorum": func(t *testing.T, r roles, _ map[string]*typed) func() {
-			return suspend(t, r.voters[1].proc.pid(), r.voters[2].proc.pid(), r.leader.proc.pid())
+			return devagent.Suspend(t, r.voters[1].PID(), r.voters[2].PID(), r.leader.PID())
 		},
 		"paused": func(t *testing.T, _ roles, scripts map[string]*typed) func() {
 			var pids []int
 			for _, p := range scripts {
-				pids = append(append(pids, p.cmd.Process.Pid), children(p.cmd.Process.Pid)...)
+				pids = append(append(pids, p.Cmd.Process.Pid), children(p.Cmd.Process.Pid)...)
 			}
-			return suspend(t, pids...)
+			return devagent.Suspend(t, pids...)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -136,26 +137,6 @@ func TestScriptsQueueAgain(t *testing.T) {
 	}
 }
 
-// suspend stops processes, and returns the function that continues them.
-func suspend(t *testing.T, pids ...int) func() {
-	t.Helper()
-	send := func(s unix.Signal) {
-		for _, pid := range pids {
-			must(t, unix.Kill(pid, s))
-		}
-	}
-	send(unix.SIGSTOP)
-	for _, pid := range pids {
-		until(t, formTime, "the process is stopped", func() error {
-			if state, err := statOf(pid, 0); state != "T" {
-				return errors.Join(err, fmt.Errorf("its state is %s", state))
-			}
-			return nil
-		})
-	}
-	return func() { send(unix.SIGCONT) }
-}
-
 func children(parent int) (pids []int) {
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", parent))
 	for _, list := range lists {
@@ -175,25 +156,25 @@ func TestRunIsKilledAfterItsAgentsContainerRestarted(t *testing.T) {
 	r := c.roles()
 	at, lock := r.others[0], t.Name()
 	started := runPath("started-in-a-container")
-	holder := home.start(t, spawn{
-		path: program(toolProgram), pidNamespace: true, log: at.log,
-		args: []string{"run", "--socket", at.socket, "--ttl", "10m", lock, "--", "sh", "-c", `: > "$0"; exec sleep 600`, started},
+	holder := start(t, spawn{
+		path: program(toolProgram), pidNamespace: true, log: at.LogFile,
+		args: []string{"run", "--socket", at.Socket, "--ttl", "10m", lock, "--", "sh", "-c", `: > "$0"; exec sleep 600`, started},
 	})
-	defer holder.kill()
+	defer holder.Stop(unix.SIGKILL)
 	until(t, formTime, "the command runs", func() error { return os.Remove(started) })
 	at.leave()
 	at.startAs(spawn{pidNamespace: true})
 	until(t, formTime, "the agent watches the runner", func() error {
-		descriptors, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fdinfo/*", at.proc.pid()))
+		descriptors, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fdinfo/*", at.PID()))
 		for _, file := range descriptors {
-			if text, _ := os.ReadFile(file); strings.Contains(string(text), fmt.Sprintf("\nPid:\t%d\n", holder.pid())) {
+			if text, _ := os.ReadFile(file); strings.Contains(string(text), fmt.Sprintf("\nPid:\t%d\n", holder.PID())) {
 				return nil
 			}
 		}
 		return errors.New("it has no pidfd for it")
 	})
 	pass(time.Second) // the join follows the connection
-	holder.kill()
+	holder.Stop(unix.SIGKILL)
 	r.voters[0].types(t, "run", "--wait", "30s", lock, "--", "true").exits(0)
 	at.leave()
 	at.start()
@@ -223,7 +204,7 @@ func TestHoldWarns(t *testing.T) {
 	} {
 		cmd := exec.Command("bash", "-ec", x.script, "warns/"+x.name)
 		cmd.Dir = t.TempDir()
-		cmd.Env = append(environment(), "RAFTLOCK_SOCKET="+at.socket, "PATH="+filepath.Dir(program(toolProgram))+":"+os.Getenv("PATH"))
+		cmd.Env = append(environment(), "RAFTLOCK_SOCKET="+at.Socket, "PATH="+filepath.Dir(program(toolProgram))+":"+os.Getenv("PATH"))
 		out, err := cmd.CombinedOutput()
 		if said := string(out); err != nil || strings.Count(said, "warning") != x.times || !strings.Contains(said, x.warning) {
 			t.Errorf("%s: %v, want %d warnings with %q: %s", x.name, err, x.times, x.warning, said)
@@ -280,7 +261,7 @@ func TestScriptsKeepAGrantWithAMinimumTime(t *testing.T) {
 	other.types(t, "acquire", lock, "--owner", "first", "--ttl", "10m").exits(0)
 	script := at.types(t, "acquire", lock, "--owner", "script", "--wait", "30s", "--ttl", "3s", "--hold-at-least", "10m")
 	c.waiters(lock, 1)
-	resume := suspend(t, script.cmd.Process.Pid)
+	resume := devagent.Suspend(t, script.Cmd.Process.Pid)
 	other.releases(lock, "first")
 	until(t, formTime, "the lease expires", func() error {
 		info, err := other.get(lock)
@@ -291,7 +272,7 @@ func TestScriptsKeepAGrantWithAMinimumTime(t *testing.T) {
 	})
 	resume()
 	script.exits(0)
-	other.types(t, "admin", "force-release", "--now", "--yes", "--admin-socket", other.adminSocket(), lock).exits(0)
+	other.types(t, "admin", "force-release", "--now", "--yes", "--admin-socket", other.AdminSocket, lock).exits(0)
 }
 
 // The history tells a script that has exited from one that has released its lock.

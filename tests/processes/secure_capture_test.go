@@ -28,9 +28,7 @@ func (a *agent) capture(names ...string) *capture {
 	t := a.c.t
 	t.Helper()
 	const every = unix.ETH_P_ALL&0xff<<8 | unix.ETH_P_ALL>>8 // all protocols, in the network's order of bytes
-	var fd int
-	var err error
-	a.on.do(func() { fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, every) })
+	fd, err := a.on.socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, every)
 	must(t, err)
 	must(t, unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Usec: 20_000}))
 	c := &capture{names: names, found: map[string]bool{}, done: make(chan struct{})}

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftlock/raftlock/sdk/go/guard"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // A holder is stopped (SIGSTOP) for longer than its TTL. When its lease ends, the next
@@ -36,7 +37,7 @@ func stopHolder(c *cluster, name string, ttl time.Duration) time.Duration {
 	granted := next.wait(name, 1)
 	pass(ttl / 2) // until it sends heartbeats regularly
 	stopped := clock()
-	holder.proc.stop(t)
+	devagent.Suspend(t, holder.proc.PID())
 	second := c.good(granted, "the next one's lock")
 	took := second.Ended - stopped
 	if second.Token <= first.Token {
@@ -50,7 +51,7 @@ func stopHolder(c *cluster, name string, ttl time.Duration) time.Duration {
 	if took > limit {
 		t.Errorf("granted %s after the stop; %s is the limit", took, limit)
 	}
-	holder.proc.signal(t, unix.SIGCONT)
+	send(t, holder.proc, unix.SIGCONT)
 	seen := holder.watched(name)
 	// The process may have been stopped in the middle of a look, after it had noted the
 	// time and before it checked the handle. The time of such a look is before the stop,

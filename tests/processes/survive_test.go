@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -95,16 +96,9 @@ func killVoters(c *cluster, r roles, busy *application) time.Duration {
 	})
 	killed := clock()
 	for _, a := range []*agent{r.leader, r.voters[2]} {
-		a.proc.meant = true
-		a.proc.signal(c.t, unix.SIGKILL)
+		a.Signal(unix.SIGKILL)
 	}
-	until(c.t, formTime, "another leads", func() error {
-		st, err := r.voters[0].status()
-		if err == nil && (!st.HasQuorum || st.LeaderName == r.leader.name) {
-			err = fmt.Errorf("the leader is %q", st.LeaderName)
-		}
-		return err
-	})
+	r.voters[0].shows(formTime, "another leads", func(st raftlock.Status) bool { return st.HasQuorum && st.LeaderName != r.leader.Name })
 	pass(500 * time.Millisecond) // some turns under the new one
 	busy.must(order{Do: "rest"})
 	turns := c.good(work, "the work").Turns

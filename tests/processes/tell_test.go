@@ -6,6 +6,10 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 )
 
 // application is the test's view of a process that uses the SDK, on one agent's socket.
@@ -13,7 +17,7 @@ import (
 type application struct {
 	c    *cluster
 	at   *agent
-	proc *process
+	proc *devagent.Process
 
 	mu      sync.Mutex // guards next, waiting and in
 	next    int
@@ -37,11 +41,11 @@ func (a *agent) applicationAs(s spawn) *application {
 	out, theirOut, err := os.Pipe()
 	must(t, err)
 	if s.path == "" {
-		s.path, s.part = self(t), partApplication
+		s.path, s.part = self, partApplication
 	}
-	s.in, s.out, s.log = theirIn, theirOut, os.Stderr
+	s.in, s.out = theirIn, theirOut
 	app := &application{c: a.c, at: a, waiting: map[int]chan answer{}, in: json.NewEncoder(in), pipe: in}
-	app.proc = home.start(t, s)
+	app.proc = start(t, s)
 	_, _ = theirIn.Close(), theirOut.Close()
 	go app.listen(out)
 	a.c.apps = append(a.c.apps, app)
@@ -78,7 +82,7 @@ func (a *application) listen(out *os.File) {
 func (a *application) begin(o order) <-chan answer {
 	a.c.t.Helper()
 	if o.Socket == "" {
-		o.Socket = a.at.socket
+		o.Socket = a.at.Socket
 	}
 	w := make(chan answer, 1)
 	a.mu.Lock()
@@ -183,6 +187,6 @@ func (a *application) watched(name string) watchLog {
 
 // kill kills the application and waits for its end.
 func (a *application) kill() {
-	a.proc.kill()
+	a.proc.Stop(unix.SIGKILL)
 	_ = a.pipe.Close()
 }

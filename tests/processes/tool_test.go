@@ -13,14 +13,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // typed is a running command of the CLI.
 type typed struct {
+	*devagent.Process
 	t      testing.TB
 	args   []string
-	cmd    *exec.Cmd
 	out    bytes.Buffer
 	errors bytes.Buffer
 }
@@ -34,22 +35,21 @@ func (a *agent) types(t testing.TB, args ...string) *typed {
 // typesWith is types with more variables.
 func (a *agent) typesWith(t testing.TB, env []string, args ...string) *typed {
 	t.Helper()
-	p := &typed{t: t, args: args, cmd: exec.Command(program(toolProgram), args...)}
-	p.cmd.Env = append(append(environment(), env...), "RAFTLOCK_SOCKET="+a.socket)
-	p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.errors
-	p.cmd.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL}
+	p, cmd := &typed{t: t, args: args}, exec.Command(program(toolProgram), args...)
+	cmd.Env = append(append(environment(), env...), "RAFTLOCK_SOCKET="+a.Socket)
+	cmd.Stdout, cmd.Stderr = &p.out, &p.errors
 	var err error
-	home.do(func() { err = p.cmd.Start() })
+	p.Process, err = devagent.Spawn(cmd)
 	must(t, err)
-	t.Cleanup(func() { _ = p.cmd.Process.Kill(); _ = p.cmd.Wait() })
+	t.Cleanup(func() { p.Stop(unix.SIGKILL) })
 	return p
 }
 
 // exits waits for the end of the command, checks its exit status and returns its output.
 func (p *typed) exits(status int) string {
 	p.t.Helper()
-	_ = p.cmd.Wait()
-	if got := p.cmd.ProcessState.ExitCode(); got != status {
+	<-p.Done()
+	if got := p.Cmd.ProcessState.ExitCode(); got != status {
 		p.t.Fatalf("raftlock %s: status %d, not %d: %s%s", strings.Join(p.args, " "), got, status, &p.out, &p.errors)
 	}
 	return p.out.String()
@@ -100,8 +100,8 @@ func TestInterruptedScriptLeavesTheQueue(t *testing.T) {
 	a.types(t, "acquire", "scripts/b", "--owner", "one", "--ttl", "1m").exits(0)
 	waiter := a.types(t, "acquire", "scripts/b", "--owner", "two", "--wait", "1m")
 	c.waiters("scripts/b", 1)
-	must(t, waiter.cmd.Process.Signal(unix.SIGINT))
-	_ = waiter.cmd.Wait()
+	must(t, waiter.Cmd.Process.Signal(unix.SIGINT))
+	<-waiter.Done()
 	c.waiters("scripts/b", 0)
 	a.releases("scripts/b", "one")
 }
@@ -110,14 +110,14 @@ func TestMembersAreListed(t *testing.T) {
 	c := usual(t)
 	for _, a := range c.agents {
 		// An earlier test may have restarted an agent, and gossip takes time to spread that.
-		until(t, 2*formTime, a.name+" lists all agents", func() error {
+		until(t, 2*formTime, a.Name+" lists all agents", func() error {
 			said := a.types(t, "members").exits(0)
 			lines := strings.Split(strings.TrimSpace(said), "\n")[1:]
 			alive, leaders, voters := 0, 0, 0
 			for _, line := range lines {
 				cells := strings.Fields(line)
 				if len(cells) != 6 {
-					t.Fatalf("%s lists %q", a.name, line)
+					t.Fatalf("%s lists %q", a.Name, line)
 				}
 				if cells[1] == "voter" {
 					voters++
@@ -152,11 +152,11 @@ func TestBenchLeavesNothing(t *testing.T) {
 	for _, s := range []unix.Signal{unix.SIGINT, unix.SIGKILL} {
 		p := a.types(t, "bench", "--contend", "8", "--duration", "1h", "--prefix", "bench/")
 		until(t, formTime, "the bench works", func() error { return someHeld(a, "bench/", true) })
-		must(t, p.cmd.Process.Signal(s))
+		must(t, p.Cmd.Process.Signal(s))
 		if s == unix.SIGINT {
 			p.exits(0)
 		} else {
-			_ = p.cmd.Wait()
+			<-p.Done()
 		}
 		until(t, formTime, "nothing is held", func() error { return someHeld(a, "bench/", false) })
 	}

@@ -51,9 +51,9 @@ func TestTrace(t *testing.T) {
 	})
 	first, second := r.root("holder", "work"), r.root("waiter", "work")
 	r.keep(t, first, second)
-	madeBy(t, first, "holder", at.voters[0].name, at.leader.name)
-	madeBy(t, second, "waiter", at.voters[1].name, at.leader.name)
-	leadsTo(t, second.Named("wait"), first.Named("forward"), at.voters[0].name)
+	madeBy(t, first, "holder", at.voters[0].Name, at.leader.Name)
+	madeBy(t, second, "waiter", at.voters[1].Name, at.leader.Name)
+	leadsTo(t, second.Named("wait"), first.Named("forward"), at.voters[0].Name)
 	if took := second.Named("wait").Took(); took < held {
 		t.Errorf("the wait took %v, the lock was held for %v of it", took, held)
 	}
@@ -87,8 +87,8 @@ func TestTraceOfPython(t *testing.T) {
 	})
 	first, second := r.root("holder", "work"), r.root("waiter", "work")
 	r.keep(t, first, second)
-	madeBy(t, second, "waiter", at.voters[1].name, at.leader.name)
-	leadsTo(t, second.Named("wait"), first.Named("forward"), at.voters[0].name)
+	madeBy(t, second, "waiter", at.voters[1].Name, at.leader.Name)
+	leadsTo(t, second.Named("wait"), first.Named("forward"), at.voters[0].Name)
 }
 
 // tracedCluster returns a cluster of three agents that send their spans to r.

@@ -43,7 +43,7 @@ func (c *cluster) witnessed(agents []*agent) *witnesses {
 	w := &witnesses{paces: map[*agent]*pace{}, underFire: &underFire{
 		cluster: c, random: rand.New(rand.NewPCG(1, 0)), began: clock(), strikes: map[string]int{}, had: map[*agent]bool{},
 	}}
-	w.store = newStore(t, filepath.Join(c.dir, "store"))
+	w.store = newStore(t, filepath.Join(c.Dir, "store"))
 	t.Cleanup(func() {
 		for _, x := range w.customers {
 			x.kill()
@@ -108,7 +108,7 @@ func (w *witnesses) excuse(restarted *agent) {
 	if p == nil {
 		return
 	}
-	until(w.t, formTime, "a lock at "+restarted.name, func() error {
+	until(w.t, formTime, "a lock at "+restarted.Name, func() error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if p.last < back {

@@ -16,9 +16,7 @@ import (
 // versions refuse it, and KindVersion decides when leaders may propose it.
 func TestReleasedCommandsGetNoFields(t *testing.T) {
 	now, err := messages(root)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	inLog := make(map[string]bool)
 	logged((&command.Entry{}).ProtoReflect().Descriptor(), inLog)
 	for _, o := range added(previousOffers(t), now) {

@@ -18,14 +18,10 @@ const root = "../.."
 func TestPublicNamesOfThePreviousReleaseStay(t *testing.T) {
 	t.Parallel()
 	changelog, err := os.ReadFile(filepath.Join(root, "CHANGELOG.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	steps, listed := upgradeSteps(string(changelog)), previousOffers(t)
 	compare := func(t *testing.T, java bool, now []offer, err error) {
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		old := slices.DeleteFunc(slices.Clone(listed), func(o offer) bool { return strings.HasPrefix(o.thing, javaThing) != java })
 		if len(old) == 0 {
 			t.Fatal("the listing has none of these names")
@@ -40,7 +36,7 @@ func TestPublicNamesOfThePreviousReleaseStay(t *testing.T) {
 		compare(t, false, now, err)
 	})
 	t.Run("Java", func(t *testing.T) {
-		needsClient(t, "java", "Java (make java-driver)")
+		devagent.NeedsDriver(t, root, "java")
 		now, err := javaAPI(root)
 		compare(t, true, now, err)
 	})
@@ -66,22 +62,12 @@ func TestPublicNamesOfThePreviousReleaseStay(t *testing.T) {
 func previousOffers(t *testing.T) []offer {
 	t.Helper()
 	text, err := os.ReadFile(Previous().ListingFile(root))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	all := parse(string(text))
 	if len(all) < 1000 {
 		t.Fatalf("%s has only %d names", Previous().ListingFile(root), len(all))
 	}
 	return all
-}
-
-// needsClient leaves the test out unless the Makefile has built the client.
-func needsClient(t *testing.T, client, missing string) {
-	t.Helper()
-	if _, err := os.Stat(filepath.Join(root, ".bin", "drivers", client)); err != nil {
-		needs.LeaveOut(t, missing)
-	}
 }
 
 func output(t *testing.T, dir string, args ...string) string {

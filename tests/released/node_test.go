@@ -35,7 +35,7 @@ func TestNodeProgramsOfThePreviousReleasePass(t *testing.T) {
 
 // compileTypeScript compiles a program in a project that has today's package, and returns the result.
 func compileTypeScript(t *testing.T, program string) string {
-	needsClient(t, "node", "Node.js (make node-driver)")
+	devagent.NeedsDriver(t, root, "node")
 	project := t.TempDir()
 	sdk, err := filepath.Abs(filepath.Join(root, "sdk", "node"))
 	source, readErr := os.ReadFile(program)
@@ -49,8 +49,6 @@ func compileTypeScript(t *testing.T, program string) string {
 	tsc := exec.CommandContext(t.Context(), "node", filepath.Join(sdk, "node_modules", "typescript", "lib", "tsc.js"), "--strict", "--target", "es2026", "--module", "nodenext",
 		"--typeRoots", filepath.Join(sdk, "node_modules", "@types"), "--types", "node", "--skipLibCheck", "program.mts")
 	tsc.Dir = project
-	if out, err := tsc.CombinedOutput(); err != nil {
-		t.Fatalf("%s does not compile today: %v\n%s", program, err, out)
-	}
+	devagent.Output(t, tsc)
 	return filepath.Join(project, "program.mjs")
 }

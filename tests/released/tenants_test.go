@@ -4,8 +4,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
-	"time"
 
 	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
@@ -18,7 +18,7 @@ func TestStoredTenantsOpen(t *testing.T) {
 	t.Parallel()
 	oneAtATime(t)
 	dir, address := unpack(t, "cc8e7cf0/tenants"), devagent.OwnAddress()+devagent.TenantsPort
-	start := func(script string) (stop func()) {
+	start := func(script string) *devagent.Process {
 		cmd := exec.Command("sh", "-c", `exec "$0" `+script, filepath.Join(bin, "raftlock-sidecar"), address)
 		cmd.Dir = dir
 		return devagent.Run(t, cmd)
@@ -32,24 +32,20 @@ func TestStoredTenantsOpen(t *testing.T) {
 	socket := filepath.Join(dir, "shop.sock")
 	awaitStatus := func(want string) {
 		t.Helper()
-		for late, tick := time.After(startWithin), time.Tick(100*time.Millisecond); ; {
-			out, _ := exec.Command(filepath.Join(bin, "raftlock"), "status", "--socket", socket).CombinedOutput()
-			if strings.Contains(string(out), want) {
-				return
-			}
-			select {
-			case <-tick:
-			case <-late:
-				t.Fatalf("the sidecar's status does not say %q:\n%s", want, out)
-			}
+		var out []byte
+		if !devagent.Happens(startWithin, func() bool {
+			out, _ = exec.Command(filepath.Join(bin, "raftlock"), "status", "--socket", socket).CombinedOutput()
+			return strings.Contains(string(out), want)
+		}) {
+			t.Fatalf("the sidecar's status does not say %q:\n%s", want, out)
 		}
 	}
 
 	// The sidecar remembers its cluster, and joins no other.
-	stopOther := start(server + "other")
+	other := start(server + "other")
 	start(sidecar)
 	awaitStatus("the sidecar belongs to the cluster")
-	stopOther()
+	other.Stop(syscall.SIGTERM)
 
 	start(server + "server")
 	awaitStatus(`shop, may use "shop/*", "migrations/*"`)

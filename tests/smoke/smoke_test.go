@@ -22,20 +22,12 @@ func TestMain(m *testing.M) {
 func hold(t *testing.T, agent *devagent.Agent) (holder *devagent.Process, token func() uint64) {
 	t.Helper()
 	read, write, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	devagent.Must(t, err)
 	defer write.Close()
 	cmd := agent.Command("raftlock", "run", "--ttl", "2m", "--wait", "1m", "job", "--", "sh", "-c", "echo $RAFTLOCK_TOKEN; exec sleep 600")
-	cmd.Stdout, cmd.Stderr = write, os.Stderr
-	if holder, err = devagent.Spawn(cmd); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		holder.Kill()
-		_ = read.Close()
-	})
-	return holder, func() (token uint64) {
+	cmd.Stdout = write
+	t.Cleanup(func() { _ = read.Close() })
+	return devagent.Run(t, cmd), func() (token uint64) {
 		t.Helper()
 		if _, err := fmt.Fscanln(read, &token); err != nil {
 			t.Fatalf("the holder printed no token: %v", err)

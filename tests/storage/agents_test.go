@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -171,35 +170,31 @@ type outcome struct {
 // start runs the agent until it exits, is ready, or goes on trying after it has logged errorText. With flags, it
 // runs under strace, and the trace is returned.
 func (s *subject) start(errorText string, flags ...string) (_ outcome, trace string) {
-	words := append([]string{filepath.Join(bin, "raftlock-sidecar")}, s.Flags...)
-	if flags != nil {
+	if s.Launcher = nil; flags != nil {
 		// With --daemonize, the agent is our own child, so that we see its exit.
-		words = slices.Concat([]string{"strace", "--daemonize", "--follow-forks", "--seccomp-bpf", "--output=" + s.dir + ".trace"}, flags, words)
+		s.Launcher = slices.Concat([]string{"strace", "--daemonize", "--follow-forks", "--seccomp-bpf", "--output=" + s.dir + ".trace"}, flags)
 	}
-	log, err := os.Create(s.dir + ".output")
-	must(s.t, err)
-	defer log.Close()
-	cmd := exec.Command(words[0], words[1:]...)
-	cmd.Stdout, cmd.Stderr, cmd.Env = log, log, []string{}
-	process, err := devagent.Spawn(cmd)
-	must(s.t, err)
+	must(s.t, os.RemoveAll(s.LogFile))
+	must(s.t, s.Launch(devagent.Spawn))
 
 	var o outcome
 	for end := time.Now().Add(patience); !o.exited && !o.ready && time.Now().Before(end); {
 		select {
-		case <-process.Done():
-			o.exited, o.status = true, cmd.ProcessState.ExitCode()
+		case <-s.Done():
+			o.exited, o.status = true, s.Cmd.ProcessState.ExitCode()
 		case <-time.After(50 * time.Millisecond):
 			o.state, o.ready = s.ask()
 		}
-		o.output = s.read(log.Name())
+		o.output = s.Log()
 		if errorText != "" && strings.Contains(o.output, errorText) {
 			end, errorText = time.Now().Add(retryTime), ""
 		}
 	}
-	process.Kill()
+	s.Kill()
 	if flags != nil {
-		trace = s.read(s.dir + ".trace")
+		text, err := os.ReadFile(s.dir + ".trace")
+		must(s.t, err)
+		trace = string(text)
 	}
 	return o, trace
 }
@@ -218,15 +213,4 @@ func (s *subject) ask() (_ state, ready bool) {
 	return now, err == nil
 }
 
-func (s *subject) read(path string) string {
-	text, err := os.ReadFile(path)
-	must(s.t, err)
-	return string(text)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = devagent.Must

@@ -36,22 +36,11 @@ type agent struct {
 	t *testing.T
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = devagent.Must
 
 func await(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for late, tick := time.After(patience), time.Tick(50*time.Millisecond); !done(); {
-		select {
-		case <-tick:
-		case <-late:
-			t.Fatal("timed out waiting for " + what)
-		}
-	}
+	devagent.Await(t, patience, what, done)
 }
 
 func limited(t *testing.T) context.Context {

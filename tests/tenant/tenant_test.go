@@ -104,9 +104,7 @@ func TestAPodIsToldWhyItIsRefused(t *testing.T) {
 
 // holder starts a process that holds a lock.
 func holder(a *agent, lock string) *devagent.Process {
-	p, err := devagent.Spawn(a.Command("raftlock", "run", "--ttl", longTTL.String(), lock, "--", "sleep", "600"))
-	must(a.t, err)
-	a.t.Cleanup(p.Kill)
+	p := devagent.Run(a.t, a.Command("raftlock", "run", "--ttl", longTTL.String(), lock, "--", "sleep", "600"))
 	await(a.t, "the holder", func() bool { info, _ := a.Client.Get(limited(a.t), lock); return info.Held })
 	return p
 }
@@ -163,9 +161,7 @@ func TestASidecarFollowsARecoveryAndNeverReturns(t *testing.T) {
 	c.servers[2].Kill()
 	await(t, "NO_QUORUM", func() bool { return shop.status().Reach == "NO_QUORUM" })
 	// The command is refused until the others count as lost. Then it waits for the agent's restart.
-	recovery, err := devagent.Spawn(exec.Command("sh", "-c", `until "$0"/raftlock admin recover --yes --now --admin-socket "$1"; do sleep 1; done`, bin, c.servers[0].AdminSocket))
-	must(t, err)
-	t.Cleanup(recovery.Kill)
+	recovery := devagent.Run(t, exec.Command("sh", "-c", `until "$0"/raftlock admin recover --yes --now --admin-socket "$1"; do sleep 1; done`, bin, c.servers[0].AdminSocket))
 	await(t, "the agent's exit", func() bool { return strings.Contains(c.servers[0].Log(), "start the agent again") })
 	recovery.Kill()
 	c.servers[0].Restart(t)

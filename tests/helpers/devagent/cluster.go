@@ -21,6 +21,8 @@ const AllowAll = "rules: [{who: anyone, may: [take, read, force-release]}]"
 type Config struct {
 	// Bin is the directory with the programs.
 	Bin string
+	// Dir is an existing directory for the cluster's files, which stay there. By default, they are temporary.
+	Dir string
 	// Voters is 1, 3 or 5. Their names are host1, host2 and so on. With 0, the caller adds all agents.
 	Voters int
 	// Dev starts the only voter with --dev. It is ready sooner, but only tenants' sidecars can join it.
@@ -55,10 +57,10 @@ type Cluster struct {
 func StartCluster(t testing.TB, config Config) *Cluster {
 	t.Helper()
 	c, err := NewCluster(t.Context(), config)
-	must(t, err)
+	Must(t, err)
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log(c.logs())
+			t.Log(c.Logs())
 		}
 		c.Close()
 	})
@@ -67,18 +69,19 @@ func StartCluster(t testing.TB, config Config) *Cluster {
 
 // NewCluster starts the voters, each on a loopback address of its own. It returns when they are
 // ready, and use their newest cluster version.
-func NewCluster(ctx context.Context, config Config) (*Cluster, error) {
-	dir, err := os.MkdirTemp("", "rl") // short: socket paths have a length limit
-	if err != nil {
-		return nil, err
+func NewCluster(ctx context.Context, config Config) (_ *Cluster, err error) {
+	c := &Cluster{Dir: config.Dir, config: config}
+	if c.Dir == "" {
+		if c.Dir, err = shortDir(); err != nil {
+			return nil, err
+		}
 	}
-	c := &Cluster{Dir: dir, config: config}
 	if err = c.writeFiles(); err == nil {
 		err = c.startVoters(ctx)
 	}
 	if err != nil {
 		defer c.Close()
-		return nil, fmt.Errorf("%w\n%s", err, c.logs())
+		return nil, fmt.Errorf("%w\n%s", err, c.Logs())
 	}
 	return c, nil
 }
@@ -126,7 +129,7 @@ func hostName(index int) string { return "host" + strconv.Itoa(index+1) }
 func (c *Cluster) AddHost(t testing.TB, flags ...string) *Member {
 	t.Helper()
 	m, err := c.addHost(t.Context(), OwnAddress(), flags...)
-	must(t, err)
+	Must(t, err)
 	return m
 }
 
@@ -153,7 +156,7 @@ func (c *Cluster) addHost(ctx context.Context, address string, more ...string) (
 func (c *Cluster) AddSidecar(t testing.TB, tenant, name string, flags ...string) *Member {
 	t.Helper()
 	m, err := c.Add(t.Context(), name, append(c.Tenants.SidecarFlags(tenant, c.Addresses...), flags...)...)
-	must(t, err)
+	Must(t, err)
 	return m
 }
 
@@ -172,7 +175,7 @@ func (c *Cluster) Define(name string, flags ...string) (_ *Member, err error) {
 	path := filepath.Join(c.Dir, name)
 	m := &Member{
 		Agent: Agent{Bin: c.config.Bin, Socket: path + ".sock", AdminSocket: path + "-admin.sock"},
-		Name:  name, log: path + ".log", env: c.config.Env,
+		Name:  name, LogFile: path + ".log", env: c.config.Env,
 	}
 	m.Flags = append([]string{"--config=", "--name", name, "--data-dir", path, "--socket", m.Socket, "--admin-socket", m.AdminSocket}, flags...)
 	if c.config.Policy != "" {
@@ -187,7 +190,7 @@ func (c *Cluster) Define(name string, flags ...string) (_ *Member, err error) {
 
 // Ready waits until each of the Hosts that is neither dead nor paused is ready, and returns the leader.
 func (c *Cluster) Ready(ctx context.Context) (leader *Member, err error) {
-	running := slices.DeleteFunc(slices.Clone(c.Hosts), func(m *Member) bool { return !m.runs() })
+	running := slices.DeleteFunc(slices.Clone(c.Hosts), func(m *Member) bool { return m.paused || !m.Running() })
 	if len(running) == 0 {
 		return nil, errors.New("no agent of the cluster is running")
 	}
@@ -208,7 +211,7 @@ func (c *Cluster) Ready(ctx context.Context) (leader *Member, err error) {
 func (c *Cluster) Leader(t testing.TB) *Member {
 	t.Helper()
 	leader, err := c.Ready(t.Context())
-	must(t, err)
+	Must(t, err)
 	return leader
 }
 
@@ -216,11 +219,11 @@ func (c *Cluster) Leader(t testing.TB) *Member {
 func (c *Cluster) AwaitReady(t testing.TB) {
 	t.Helper()
 	for _, m := range c.members {
-		must(t, m.Ready(t.Context()))
+		Must(t, m.Ready(t.Context()))
 	}
 }
 
-// Close kills all agents, and deletes their files.
+// Close kills all agents, and deletes their temporary files.
 func (c *Cluster) Close() {
 	for _, m := range c.members {
 		_ = m.Client.Close()
@@ -228,24 +231,24 @@ func (c *Cluster) Close() {
 	for _, m := range c.members {
 		m.Kill()
 	}
-	_ = os.RemoveAll(c.Dir)
+	if c.config.Dir == "" {
+		_ = os.RemoveAll(c.Dir)
+	}
 }
 
-// logLines is how much of each agent's log a failure shows.
+// logLines is how much of a log a failure shows.
 const logLines = 100
 
-func (c *Cluster) logs() string {
+// Logs returns the end of every agent's log.
+func (c *Cluster) Logs() string {
 	var all strings.Builder
 	for _, m := range c.members {
-		lines := slices.Collect(strings.Lines(m.Log()))
-		fmt.Fprintf(&all, "The log of %s ends with:\n%s", m.Name, strings.Join(lines[max(0, len(lines)-logLines):], ""))
+		fmt.Fprintf(&all, "The log of %s ends with:\n%s", m.Name, tail(m.Log()))
 	}
 	return all.String()
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+func tail(log string) string {
+	lines := slices.Collect(strings.Lines(log))
+	return strings.Join(lines[max(0, len(lines)-logLines):], "")
 }

@@ -8,25 +8,27 @@
 //	c.Leader(t).Restart(t)
 //	c.AwaitReady(t)
 //
+// A suite that starts agents in namespaces or under faults uses Cluster.Define and Member.Launch.
+// Run starts any other process, and Until and Await wait for it.
+//
 // Agents of different tests never meet, because each has its own directory and address.
 // Nothing is left behind: an agent ends with its test. If the process of the tests ends
 // in any other way, even by a crash, the agent is killed too.
 //
-// Each process that the package starts has one goroutine. The test's cleanup waits for
-// it.
+// Each process that the package starts has goroutines, which end when it exits.
 package devagent
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
+
+	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
 // readyWithin is how long an agent may take until it has a leader, which is the agent
@@ -78,7 +80,7 @@ func Programs(root, dir string) error {
 // packages are further programs of this module, as paths from its root directory, such as
 // "./examples/fencing". Each program is named after its directory.
 func Main(m *testing.M, root string, bin *string, packages ...string) (status int) {
-	dir, err := os.MkdirTemp("", "rl") // short: socket paths have a length limit
+	dir, err := shortDir()
 	if err == nil {
 		defer func() { _ = os.RemoveAll(dir) }()
 		*bin, err = dir, Programs(root, dir)
@@ -101,17 +103,15 @@ type Agent struct {
 	// Socket and AdminSocket are the paths of the agent's sockets. HTTP is the
 	// host:port of its HTTP listener.
 	Socket, AdminSocket, HTTP string
+	// Client uses the application socket. It is closed when the agent's test or cluster ends.
+	Client *raftlock.Client
 }
 
 // Start starts the agent in bin as "make run" does, with further flags. The agent runs
 // until the test ends. Start returns when a shared lock could be taken and released.
 func Start(t testing.TB, bin string, flags ...string) *Agent {
 	t.Helper()
-	home, err := os.MkdirTemp("", "rl") // short: socket paths have a length limit
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(home) })
+	home := TempDir(t)
 	state := filepath.Join(home, ".local", "state", "raftlock-dev")
 	a := &Agent{
 		Bin: bin, Home: home, HTTP: OwnAddress() + ":7951",
@@ -119,40 +119,29 @@ func Start(t testing.TB, bin string, flags ...string) *Agent {
 	}
 	args := append([]string{"--dev", "--dev-dir", state, "--gossip-port", "0", "--peer-port", "0", "--http", a.HTTP}, flags...)
 	Run(t, exec.Command(filepath.Join(bin, "raftlock-sidecar"), args...))
-
-	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
-		tool := a.Command("raftlock", "run", "--wait", readyWithin.String(), "--shared", "ready", "--", "true")
-		out, err := tool.CombinedOutput()
-		if err == nil {
-			return a
+	var err error
+	a.Client, err = raftlock.NewClient(raftlock.WithSocket(a.Socket), raftlock.WithGrace(0))
+	Must(t, err)
+	t.Cleanup(func() { _ = a.Client.Close() })
+	Until(t, readyWithin, "the agent grants a lock", func() error {
+		if out, err := a.Command("raftlock", "run", "--wait", readyWithin.String(), "--shared", "ready", "--", "true").CombinedOutput(); err != nil {
+			return fmt.Errorf("%w\n%s", err, out)
 		}
-		if time.Since(began) > readyWithin {
-			t.Fatalf("the agent took no lock: %v\n%s", err, out)
-		}
-	}
-}
-
-// Run starts cmd with Spawn, and kills it when the test ends. If the test fails, the output
-// of cmd is logged. stop ends cmd earlier: it sends SIGTERM and returns when cmd has exited.
-func Run(t testing.TB, cmd *exec.Cmd) (stop func()) {
-	t.Helper()
-	var log bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &log, &log
-	p, err := Spawn(cmd)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		p.Kill()
-		if t.Failed() {
-			t.Logf("%v said:\n%s", cmd.Args, log.String())
-		}
+		return nil
 	})
-	return func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		<-p.ended
-	}
+	return a
 }
+
+// TempDir is like t.TempDir, but its path is short enough for the sockets in it.
+func TempDir(t testing.TB) string {
+	t.Helper()
+	dir, err := shortDir()
+	Must(t, err)
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return dir
+}
+
+func shortDir() (string, error) { return os.MkdirTemp("", "rl") }
 
 // Env returns the environment of a user of this agent, with the programs on the PATH.
 func (a *Agent) Env() []string {

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
@@ -33,18 +32,11 @@ func StartPostgres(t testing.TB, settings ...string) (socketDir string) {
 	for _, setting := range settings {
 		server.Args = append(server.Args, "-c", setting)
 	}
-	stop := Run(t, server)
-	t.Cleanup(func() { // after a kill it would leave shared memory behind
-		_ = server.Process.Signal(syscall.SIGINT)
-		stop()
-	})
-	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+	p := Run(t, server)
+	t.Cleanup(func() { p.Stop(syscall.SIGINT) }) // after a kill it would leave shared memory behind
+	Await(t, readyWithin, "PostgreSQL is ready", func() bool {
 		state, _ := os.ReadFile(filepath.Join(h.Dir, "data", "postmaster.pid"))
-		if strings.Contains(string(state), "\nready") {
-			return h.Dir
-		}
-		if time.Since(began) > readyWithin {
-			t.Fatalf("PostgreSQL is not ready after %v", readyWithin)
-		}
-	}
+		return strings.Contains(string(state), "\nready")
+	})
+	return h.Dir
 }

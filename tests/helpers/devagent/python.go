@@ -16,9 +16,7 @@ import (
 func Python(t testing.TB, root string) (python string, env []string) {
 	t.Helper()
 	root, err := filepath.Abs(root)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	python = cmp.Or(os.Getenv("RAFTLOCK_PYTHON"), filepath.Join(root, ".bin", "python", "bin", "python"))
 	if needs.Missing(python) != "" {
 		needs.LeaveOut(t, "Python (make python-venv)")

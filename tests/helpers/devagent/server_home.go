@@ -20,24 +20,16 @@ type ServerHome struct {
 // NewServerHome creates a directory that is deleted when the test ends.
 func NewServerHome(t testing.TB) ServerHome {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "rl") // short: socket paths have a length limit
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := TempDir(t)
 	h := ServerHome{t: t, Dir: dir}
 	if os.Getuid() != 0 {
 		return h
 	}
 	nobody, err := user.Lookup("nobody")
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	uid, _ := strconv.Atoi(nobody.Uid)
 	gid, _ := strconv.Atoi(nobody.Gid)
-	if err := os.Chown(dir, uid, gid); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.Chown(dir, uid, gid))
 	h.owner = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 	return h
 }
@@ -52,7 +44,5 @@ func (h ServerHome) Command(args ...string) *exec.Cmd {
 // Run runs such a command, which has to succeed.
 func (h ServerHome) Run(args ...string) {
 	h.t.Helper()
-	if out, err := h.Command(args...).CombinedOutput(); err != nil {
-		h.t.Fatalf("%v: %v\n%s", args, err, out)
-	}
+	Output(h.t, h.Command(args...))
 }

@@ -1,9 +1,12 @@
 package devagent
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // JavaClassPath returns a class path with what "make java-driver" has built, and with the libraries
@@ -23,4 +26,12 @@ func JavaClassPath(t testing.TB, root string) string {
 		path = append(path, jars[0])
 	}
 	return strings.Join(path, ":")
+}
+
+// NeedsDriver leaves out the test unless "make node-driver" or "make java-driver" has run. client is node or java.
+func NeedsDriver(t testing.TB, root, client string) {
+	t.Helper()
+	if _, err := os.Stat(filepath.Join(root, ".bin", "drivers", client)); err != nil {
+		needs.LeaveOut(t, map[string]string{"node": "Node.js", "java": "Java"}[client]+" (make "+client+"-driver)")
+	}
 }
