@@ -1,7 +1,6 @@
 package docker
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -22,39 +21,23 @@ import (
 // patience bounds what should take a moment, on a host that is busy.
 const patience = time.Minute
 
+var must = devagent.Must
+
 // container is the image at work.
 type container struct {
-	t     *testing.T
-	image *image
-	pid   int // of its first process, here
-	said  *bytes.Buffer
-	done  chan error
+	t       *testing.T
+	image   *image
+	pid     int // of its first process, here
+	process *devagent.Process
 }
 
 // run starts the image's entry point, with variables added.
 func (i *image) run(t *testing.T, variables ...string) *container {
 	t.Helper()
-	c := &container{t: t, image: i, said: &bytes.Buffer{}, done: make(chan error, 1)}
 	args := append([]string{i.root, i.user, strings.Join(i.volumes, ",")}, i.entrypoint...)
 	cmd := exec.Command("testdata/container.sh", args...)
 	cmd.Env = append(slices.Clone(i.environment), variables...)
-	cmd.Stdout, cmd.Stderr = c.said, c.said
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan struct{})
-	go func() {
-		c.done <- cmd.Wait()
-		close(ended)
-	}()
-	t.Cleanup(func() {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
-		<-ended
-		if t.Failed() {
-			t.Logf("the container:\n%s", c.said)
-		}
-	})
+	c := &container{t: t, image: i, process: devagent.Run(t, cmd)}
 	c.until("its first process", func() (err error) {
 		children, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", cmd.Process.Pid))
 		if err == nil {
@@ -120,16 +103,11 @@ func TestImageRuns(t *testing.T) {
 	t.Logf("in a chroot as %s: %s", i.user, strings.Split(out, "\n")[0])
 
 	// "docker stop" signals the first process, and kills it after a while.
-	if err := syscall.Kill(c.pid, unix.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case err := <-c.done:
-		if err != nil {
-			t.Errorf("stopped with %v", err)
-		}
-	case <-time.After(patience):
+	must(t, syscall.Kill(c.pid, unix.SIGTERM))
+	if !c.process.Exits(patience) {
 		t.Error("it does not stop")
+	} else if state := c.process.Cmd.ProcessState; !state.Success() {
+		t.Errorf("stopped with %v", state)
 	}
 }
 
@@ -141,9 +119,7 @@ func TestProgramsAreStatic(t *testing.T) {
 	i := build(t)
 	var files []string
 	out, err := exec.Command("find", i.root, "-type", "f", "-printf", "%P %m\n").CombinedOutput()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for line := range strings.Lines(string(out)) {
 		files = append(files, strings.TrimSpace(line))
 	}

@@ -29,9 +29,7 @@ type image struct {
 func instructions(t *testing.T) (all []string) {
 	t.Helper()
 	text, err := os.ReadFile("Dockerfile")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	whole := ""
 	for line := range strings.Lines(string(text)) {
 		line = strings.TrimSpace(line)
@@ -54,9 +52,7 @@ func instructions(t *testing.T) (all []string) {
 func build(t *testing.T) *image {
 	t.Helper()
 	i := &image{root: filepath.Join(t.TempDir(), "root")}
-	if err := os.MkdirAll(i.root, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.MkdirAll(i.root, 0o755))
 	final := false
 	for _, line := range instructions(t) {
 		word, rest, _ := strings.Cut(line, " ")
@@ -207,9 +203,7 @@ func TestNothingNeedsBuildKit(t *testing.T) {
 // that the Dockerfile makes.
 func TestReleasedImage(t *testing.T) {
 	text, err := os.ReadFile("image.json")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var released struct {
 		User                  string
 		Env, Entrypoint       []string
@@ -220,9 +214,7 @@ func TestReleasedImage(t *testing.T) {
 			Retries                        int
 		}
 	}
-	if err := json.Unmarshal(text, &released); err != nil {
-		t.Fatal(err)
-	}
+	must(t, json.Unmarshal(text, &released))
 	h := released.Healthcheck
 	check := fmt.Sprintf("HEALTHCHECK --interval=%v --timeout=%v --start-period=%v --retries=%d CMD ", h.Interval, h.Timeout, h.StartPeriod, h.Retries)
 	i, ports, checked := &image{}, map[string]struct{}{}, false

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -68,9 +69,7 @@ func applicationMain(socket string) int {
 func application(t *testing.T, folder string) (kill func()) {
 	t.Helper()
 	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	at := t.TempDir()
 	const script = `set -e
 mount --bind "$1" "$2"
@@ -81,12 +80,8 @@ exec "$3"`
 		"sh", "-c", script, "application", folder, at, exe)
 	cmd.Env = append(os.Environ(), socketEnv+"="+filepath.Join(at, "raftlock.sock"))
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	devagent.Run(t, cmd)
 	kill = func() {
 		children, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", cmd.Process.Pid))
 		var pid int
@@ -100,10 +95,6 @@ exec "$3"`
 			t.Errorf("kill the application: %v", err)
 		}
 	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	})
 	line, err := bufio.NewReader(out).ReadString('\n')
 	if err != nil || line != "holding as 1\n" {
 		t.Fatalf("the application says %q: %v", line, err)
@@ -127,9 +118,7 @@ func TestPodFreesAtDeath(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	s, err := raftlock.NewSession(ctx, raftlock.WithSocket(filepath.Join(folder, "raftlock.sock")), raftlock.WithGrace(0))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer func() { _ = s.Close(ctx) }()
 	for range 5 {
 		kill := application(t, folder)

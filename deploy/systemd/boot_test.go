@@ -13,7 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -59,17 +58,9 @@ func bootUntil(t *testing.T, unit string, env ...string) *host {
 	t.Helper()
 	tree, err := filepath.Abs("../..")
 	must(t, err)
-	var said bytes.Buffer
 	cmd := exec.Command("testdata/boot.sh", tree, programs(t))
 	cmd.Env = append(os.Environ(), env...)
-	cmd.Stdout, cmd.Stderr = &said, &said
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	must(t, cmd.Start())
-	ended := make(chan struct{})
-	go func() {
-		_ = cmd.Wait() // its end is the test's doing, or is noticed by it
-		close(ended)
-	}()
+	systemd := devagent.Run(t, cmd)
 	h := &host{t: t}
 	t.Cleanup(func() {
 		if t.Failed() && h.pid != 0 {
@@ -77,21 +68,15 @@ func bootUntil(t *testing.T, unit string, env ...string) *host {
 			t.Logf("the agent:\n%s", log)
 		}
 		// unshare kills systemd with itself, and systemd's end is everybody's.
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
-		<-ended
+		systemd.Kill()
 		h.until("its processes end", h.ended)
 		if out, err := exec.Command("testdata/boot.sh", tree, bin, "sweep").CombinedOutput(); err != nil {
 			t.Errorf("remove its control groups: %v: %s", err, out)
 		}
-		if t.Failed() {
-			t.Logf("systemd:\n%s", said.String())
-		}
 	})
 	h.until("systemd boots", func() error {
-		select {
-		case <-ended:
-			t.Fatalf("it ended")
-		default:
+		if !systemd.Running() {
+			t.Fatal("it ended")
 		}
 		children, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", cmd.Process.Pid))
 		if err != nil {
