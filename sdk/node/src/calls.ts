@@ -9,20 +9,23 @@ interface Call {
 
 const callOf = new WeakMap<object, Call>();
 
+// The global Promise can be a library's, as with zone.js.
+const NATIVE: Promise<unknown> = Object.getPrototypeOf((async () => {})());
+
 // What then, catch and finally return cannot settle before the call does, so it counts as the call too.
-const CALL_PROMISE = Object.create(Promise.prototype, {
+const CALL_PROMISE = Object.create(NATIVE, {
   // biome-ignore lint/suspicious/noThenProperty: it is the prototype of promises
   then: {
     writable: true,
     value(this: Promise<unknown>, ...handlers: []): Promise<unknown> {
-      return mark(Promise.prototype.then.apply(this, handlers), callOf.get(this));
+      return mark(NATIVE.then.apply(this, handlers), callOf.get(this));
     },
   },
 });
 
 function mark<T>(promise: Promise<T>, call: Call | undefined): Promise<T> {
   if (call) callOf.set(promise, call);
-  return Object.setPrototypeOf(promise, CALL_PROMISE);
+  return Object.getPrototypeOf(promise) === NATIVE ? Object.setPrototypeOf(promise, CALL_PROMISE) : promise;
 }
 
 /** One client's lock calls that have not ended. */

@@ -15,6 +15,7 @@ export interface Outcome<T> {
 type Filter = (promises: object[]) => object[];
 
 const MAX_ROW = 32;
+const COMMENTS = /\/\/.*|\/\*[\s\S]*?\*\//g;
 
 /** Waits for the promises in a collection, and refuses a result that runs only when somebody consumes it. */
 export async function finish<T>(lock: string, result: T, awaitable: Filter, warnings: Warnings): Promise<Outcome<T>> {
@@ -149,9 +150,10 @@ function hasOwnGenerator(value: object): boolean {
 // Files, sockets and responses have classes of their own. The other streams differ only in their read function.
 function pullsFromCode(value: object): boolean {
   if (!(value instanceof Readable && Object.hasOwn(value, '_read') && value.readable)) return false;
+  if ('unref' in value) return false; // Bun's pipes and responses have no class
   const readsLike = (sample: Readable) => String(value._read) === String(sample._read);
   if (Object.getPrototypeOf(value) !== Readable.prototype) return readsLike(Readable.from([])); // as from Duplex.from
-  const isFedByPush = /\{\s*\}$/.test(String(value._read));
+  const isFedByPush = /\{\s*\}$/.test(String(value._read).replace(COMMENTS, ''));
   return !(isFedByPush || readsLike(Readable.from('')) || readsLike(Readable.fromWeb(new ReadableStream())));
 }
 

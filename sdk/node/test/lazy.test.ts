@@ -174,6 +174,24 @@ test('work can return a cache of the calls that wait for its lock', { timeout: 6
   await (await next).unlock();
 });
 
+test('calls work where a library has replaced Promise, as zone.js does', () => {
+  const program = `const { then } = Promise.prototype;
+    class Library extends Promise {
+      #then = then;
+      then(...handlers) {
+        return this.#then(...handlers);
+      }
+    }
+    Promise.prototype.then = function (...handlers) {
+      return new Library((resolve, reject) => then.call(this, resolve, reject)).then(...handlers);
+    };
+    globalThis.Promise = Library;
+    const client = new (require('raftlock').Client)();
+    client.withLock('library', () => 1).then((n) => console.log(n, 'then')).then(() => console.log('done'));`;
+  const { stdout, stderr } = spawnSync(process.execPath, ['-e', program], { encoding: 'utf8', timeout: 60_000 });
+  assert.equal(stdout, '1 then\ndone\n', stderr);
+});
+
 test('calls for other locks are awaited, and so is what follows a call that has ended', async () => {
   await using client = new Client();
   const earlier = client.withLock('outer', () => {});
@@ -213,8 +231,16 @@ test('other results pass in silence, and none of their code runs', async (t) => 
   t.after(() => ours.map((stream) => stream.destroy()));
   const read = Readable.from(numbers());
   await read.toArray();
-  const fed = new Readable({ read() {} });
-  const streams = [...ours, body(), Readable.fromWeb(body()), Readable.from(Buffer.from('text')), fed, read];
+  const fed = [
+    new Readable({ read() {} }),
+    new Readable({
+      read() {
+        // Events push the data.
+      },
+    }),
+    Object.assign(new Readable({ read: untouched }), { unref: untouched }), // as a child's output in Bun
+  ];
+  const streams = [...ours, body(), Readable.fromWeb(body()), Readable.from(Buffer.from('text')), ...fed, read];
   const others = [strict(trap), Object.create(strict(untouched)), getters, Object.create(null), new Map().keys()];
   for (const result of [undefined, null, 1, 'text', ...arrays, ...hot, ...streams, ...others]) {
     assert.ok((await client.withLock('eager', () => result)) === result);
