@@ -17,8 +17,9 @@ BOOTTIME = getattr(time, "CLOCK_BOOTTIME", 7)  # some builds of Python lack the 
 ROOT = Path(__file__).resolve().parents[3]
 os.environ.setdefault("RAFTLOCK_SIDECAR", str(ROOT / "bin" / "raftlock-sidecar"))
 
-# Tests with random cases use these seeds, which are the same each time. `make release-check STEPS=search` looks for unknown
-# bugs: it sets RAFTLOCK_SEED to a new number, and the seeds begin there.
+# Tests with random cases use these seeds, which are the same each time.
+# `make release-check STEPS=search` looks for unknown bugs: it sets RAFTLOCK_SEED to a new number,
+# and the seeds begin there.
 FIRST_SEED = int(os.environ.get("RAFTLOCK_SEED") or 0)
 SEEDS = range(FIRST_SEED, FIRST_SEED + 20)
 

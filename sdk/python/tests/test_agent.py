@@ -319,10 +319,9 @@ def test_interrupt_leaves_nothing_behind(agent, client):
         eventually(lambda: client.get("int").waiters == 0)
 
 
-def test_forgotten_clients_end_their_sessions(agent, client):
+def test_forgotten_clients_end_their_sessions(own_agent):
     """If a client holds no lock and is garbage-collected, its session ends."""
-    eventually(lambda: client.status().sessions == 0)  # those of the tests before have ended
-    other = raftlock.Client(agent.socket)
+    client, other = raftlock.Client(own_agent.socket), raftlock.Client(own_agent.socket)
     with other.lock("forgotten", timeout=30):
         pass
     assert client.status().sessions == 1
