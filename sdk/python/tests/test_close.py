@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import contextvars
 import math
 import threading
 import time
@@ -19,6 +20,7 @@ from tooz import coordination
 import raftlock
 from raftlock import redis_lock, redis_lock_asyncio, testing
 from raftlock._clock import SECOND
+from raftlock._closing import _held
 
 
 def elsewhere[R](call: Callable[..., R], *args: object) -> R:
@@ -138,6 +140,37 @@ def test_locks_of_the_closing_thread_are_free_at_once() -> None:
         elsewhere(c.lock, "b").__enter__()
         c.close()
         assert (c.agent.leftovers(), c.world.now) == ([], began)
+
+
+def test_close_frees_a_handle_of_an_earlier_job_of_its_thread() -> None:
+    """asyncio.to_thread can run both calls in one thread, each in a context of its own."""
+
+    def jobs() -> None:
+        with story() as c:
+            held = contextvars.Context().run(c.lock, "a")
+            contextvars.Context().run(c.close)
+            assert (held.valid(), c.agent.leftovers()) == (False, [])
+
+    elsewhere(jobs)
+
+
+@pytest.mark.parametrize("kind", ["redis", "tooz"])
+def test_asking_an_adapter_does_not_free_its_lock(
+    agent: Agent, client: raftlock.Client, name: str, kind: str
+) -> None:
+    own = raftlock.Client(agent.socket, grace=60)
+    lock = BLOCKS[kind](own, name)
+    is_owner = lock.owned if kind == "redis" else lock.is_still_owner
+    assert lock.acquire()
+    with ThreadPoolExecutor(1) as pool:
+        closing = pool.submit(own.close)
+        eventually(lambda: not is_owner())
+        assert not is_owner()
+        assert [hold.name for hold in _held(own._sessions.sessions[0])] == [name]
+        with contextlib.suppress(redis_lock.LockNotOwnedError):
+            lock.release()
+        closing.result(30)
+    assert not client.get(name).held
 
 
 def test_a_lost_lock_ends_the_wait() -> None:
@@ -285,3 +318,21 @@ def test_the_end_of_the_block_frees_the_lock_before_the_exit(
     out, err = outputs(process)
     assert (out, process.returncode) == ("True\n", 0), err
     assert not client.get(name).held
+
+
+GREENLETS = """
+from gevent import monkey
+monkey.patch_all()
+import math, sys, gevent, raftlock
+def job():
+    with raftlock.Client(sys.argv[1], grace=math.inf) as client:
+        handles = [client.lock(sys.argv[2], reentrant=True) for _ in range(2)]
+job()
+gevent.spawn(job).get()
+"""
+
+
+def test_locks_of_the_closing_greenlet_are_free_at_once(agent: Agent, name: str) -> None:
+    process = script(GREENLETS, agent.socket, name)
+    _, err = outputs(process, 30)
+    assert process.returncode == 0, err

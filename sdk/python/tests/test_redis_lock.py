@@ -14,7 +14,7 @@ from datetime import timedelta
 import pytest
 import redis
 import redis.asyncio
-from conftest import eventually, outputs, script
+from conftest import Agent, eventually, outputs, script
 
 import raftlock
 from raftlock import _calls, _redis_base, redis_lock_asyncio
@@ -631,3 +631,20 @@ def test_another_boot_clock(
         assert lock.reacquire()
         assert lock.owned()
         assert lock.fencing_token
+
+
+GREENLETS = """
+from gevent import monkey
+monkey.patch_all()
+import sys, gevent, raftlock
+from raftlock import redis_lock
+lock = redis_lock.Lock(raftlock.Client(sys.argv[1]), "greenlets", timeout=0.2, thread_local=False)
+for _ in range(2):  # the first hold expires, and its greenlet has ended
+    assert gevent.spawn(lock.acquire).get()
+"""
+
+
+def test_greenlets_can_share_one_object(agent: Agent) -> None:
+    process = script(GREENLETS, agent.socket)
+    _, err = outputs(process)
+    assert process.returncode == 0, err

@@ -9,6 +9,8 @@ from collections.abc import Iterator
 from contextvars import ContextVar
 from typing import Any, Protocol
 
+from raftlock._reentry import has_ended, is_thread
+
 type Caller = threading.Thread | asyncio.Task[Any]
 
 _acting_for: ContextVar[Caller | None] = ContextVar("raftlock caller", default=None)
@@ -25,7 +27,7 @@ def current_caller() -> Caller:
 def calling_task() -> Caller | None:
     """Return the task that makes a lock call. shield and gather run the call itself in another one."""
     caller = _acting_for.get() or current_caller()
-    return None if isinstance(caller, threading.Thread) else caller
+    return None if is_thread(caller) else caller
 
 
 @contextlib.contextmanager
@@ -36,10 +38,6 @@ def acting_for(caller: Caller) -> Iterator[None]:
         yield
     finally:
         _acting_for.reset(before)
-
-
-def _running(caller: Caller) -> bool:
-    return caller.is_alive() if isinstance(caller, threading.Thread) else not caller.done()
 
 
 def as_text(parameter: str, value: object) -> str:
@@ -77,7 +75,7 @@ class Holds[H: _Hold]:
         """Note a new hold, and drop the expired ones that no caller can still refer to."""
 
         def matters(taker: Caller, old: H) -> bool:
-            return old.valid() or taker in self._blocks or (_running(taker) and taker is not caller)
+            return old.valid() or taker in self._blocks or (not has_ended(taker) and taker is not caller)
 
         for old in self._taken.copy().values():
             if not matters(*old):
@@ -105,7 +103,7 @@ class Holds[H: _Hold]:
         if caller in last or caller in blocks or not last:
             return last.get(caller)
         other = blocks[0] if blocks else taken[-1][0]
-        if isinstance(caller, asyncio.Task) and caller in self._takers and _running(other):
+        if isinstance(caller, asyncio.Task) and caller in self._takers and not has_ended(other):
             return None
         return last.get(other)
 

@@ -73,7 +73,7 @@ class Closer:
     def _can_wait_for(self, hold: Hold) -> bool:
         """Whether the lock's users run meanwhile. The other tasks of a blocked thread do not."""
         users = (_user(hold, entry) for entry in hold.entries)
-        return not (self._blocks and any(user and user.thread is self._caller.thread for user in users))
+        return not (self._blocks and any(user and user.is_task_of(self._caller.thread) for user in users))
 
     def _grace_left(self, session: Session) -> float | None:
         if self._grace_ends >= NEVER:

@@ -250,9 +250,10 @@ class BaseHandle:
     def _release_if_lost(self) -> None:
         """For an adapter that reports a loss to the lock's taker, who may then never call release.
 
-        An unreleased lost lock would make the taker's next wait fail after an outage.
+        An unreleased lost lock would make the taker's next wait fail after an outage. A lock that
+        close keeps is still taken, so it stays until its release.
         """
-        if self._hold.lost.is_set():
+        if self._hold.lost.is_set() and self._hold.dismissed is None:
             self.start_release()
 
     def _note_block(self) -> None:

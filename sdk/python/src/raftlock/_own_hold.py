@@ -1,11 +1,11 @@
 """The warning for a call that waits for a lock which its own process holds."""
 
-import threading
 from collections.abc import Generator
 
 from raftlock._core.records import KEPT, Hold, State
 from raftlock._event import Event
 from raftlock._log import log
+from raftlock._reentry import has_ended, is_thread
 from raftlock._session import Session
 
 # After how many seconds of waiting the warning comes, if the caller itself holds the lock.
@@ -38,7 +38,7 @@ def own_hold_causes(caller: object) -> str:
         "an earlier call may have returned without releasing it,"
         " or this call is nested and needs reentrant=True"
     )
-    if isinstance(caller, threading.Thread):
+    if is_thread(caller):
         return f"{causes}; asyncio's tasks share threads, so they need AsyncClient"
     return causes
 
@@ -60,22 +60,16 @@ def _owner(hold: Hold) -> object:
 
 
 def _warn(hold: Hold, caller: object, long: bool) -> None:
-    owner, kind = _owner(hold), "thread" if isinstance(caller, threading.Thread) else "task"
+    owner, kind = _owner(hold), "thread" if is_thread(caller) else "task"
     if owner is caller:
         who = f"this {kind} holds itself; {own_hold_causes(caller)}"
     elif not long:
         return
     elif KEPT in hold.entries:
         who = "this process keeps for work that did not return within the grace"
-    elif _has_ended(owner):
+    elif has_ended(owner):
         who = "this process holds itself; the thread or task that took it has ended"
     else:
         who = "another thread or task of this process holds"
     hold.blocking = True
     log.warning("waiting for lock %r, which %s", hold.name, who)
-
-
-def _has_ended(owner: object) -> bool:
-    if isinstance(owner, threading.Thread):
-        return not owner.is_alive()
-    return bool(getattr(owner, "done", lambda: True)())

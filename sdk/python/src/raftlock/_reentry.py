@@ -5,6 +5,7 @@ import sys
 import threading
 import weakref
 from contextvars import ContextVar
+from typing import TypeIs
 
 # A mark for each context in which a thread takes locks, with that thread's identifier.
 _mark: ContextVar[list[int]] = ContextVar("raftlock job")
@@ -25,6 +26,10 @@ class Entrant:
         """Whether it runs in this task."""
         return task is not None and self._task is not None and self._task() is task
 
+    def is_task_of(self, thread: threading.Thread) -> bool:
+        """Whether it runs in any task of this thread."""
+        return self._task is not None and self.thread is thread
+
     def excludes(self, caller: Entrant) -> bool:
         """Whether the caller could run beside this one, which holds the lock."""
         if self._task is None:
@@ -32,6 +37,21 @@ class Entrant:
         if caller._task is None:
             return loop_runs()  # the caller is a callback
         return self._task() is not caller._task()
+
+
+def is_thread(caller: object) -> TypeIs[threading.Thread]:
+    """Tell a thread from a task. gevent replaces threading.Thread, so isinstance would miss some."""
+    return hasattr(caller, "is_alive")
+
+
+def has_ended(caller: object) -> bool:
+    """Whether this thread or task has ended."""
+    if not is_thread(caller):
+        return bool(getattr(caller, "done", lambda: True)())
+    try:
+        return not caller.is_alive()
+    except RuntimeError:  # it stands for a greenlet, or for a thread that Python has not started
+        return True
 
 
 def loop_runs() -> bool:

@@ -40,12 +40,12 @@ What is different:
   redis-py raises its ConnectionError. But owned() returns False if the lock's timeout has passed by then.
 """
 
-import threading
 from typing import Literal
 
 from raftlock._adapting import current_caller
 from raftlock._client import Client
 from raftlock._redis_base import Attempt, BaseLock, LockError, LockNotOwnedError, Time
+from raftlock._reentry import is_thread
 
 __all__ = ["Lock", "LockError", "LockNotOwnedError"]
 
@@ -87,7 +87,7 @@ class Lock(BaseLock[Client]):
     ) -> bool:
         """Take the lock. Return False if somebody else holds it until the time is up."""
         caller, attempt = current_caller(), Attempt(self, blocking, blocking_timeout, token)
-        if self.thread_local and isinstance(caller, threading.Thread):
+        if self.thread_local and is_thread(caller):
             self._refuse_endless_wait(caller, attempt)  # nobody else could release the lock
         self._trying(caller)
         with attempt.unless_held():
