@@ -110,3 +110,22 @@ func TestStorySoleVoterKeepsRunningLeases(t *testing.T) {
 		})
 	})
 }
+
+// The voter boots long after its lease has ended, and a script renews a plain lock with the token that it has saved.
+func TestStorySoleVoterIgnoresALateRenewal(t *testing.T) {
+	soleVoterStory(t, func(c *Cluster, voter *Member) {
+		got, err := c.plainAPI(voter).Acquire(context.Background(), &api.AcquireRequest{Lock: "x", Owner: "curl", TtlNanos: new(uint64(10 * time.Second))})
+		c.must("acquire", err)
+		voter.Host.PowerOff()
+		c.Candidates[0].Host.PowerOff()
+		time.Sleep(70 * time.Second)
+		voter.Host.Restart()
+		time.Sleep(time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), 8*time.Second)
+		defer cancel()
+		if _, err := c.plainAPI(voter).Renew(ctx, &api.RenewRequest{Lock: "x", Owner: "curl", Token: got.Lock.Token}); err == nil || voter.node() != nil {
+			c.Fatal("the renewal has ended the wait, and has the error %v", err)
+		}
+		c.WaitLeader(time.Minute)
+	})
+}

@@ -35,8 +35,10 @@ type Config struct {
 	// LeaseLeft returns for how long a process of this host may still rely on a lock, as far as
 	// this agent knows.
 	LeaseLeft func() time.Duration
-	// LeaseRuns reports whether a process of this host relies on a lease that a leader would have to renew.
+	// LeaseRuns reports whether a process of this host has a session whose deadline has not passed.
 	LeaseRuns func() bool
+	// RenewsPlain reports whether a process of this host has asked to renew a plain lock by its token.
+	RenewsPlain func() bool
 	// Replaced is told, again and again, whether this agent's cluster has stopped for another. It must be quick.
 	Replaced func(bool)
 	// ForeignTargets returns the join targets that answer, but share no key with this agent, with

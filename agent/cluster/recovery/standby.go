@@ -20,6 +20,8 @@ const (
 	standbyPause = 200 * time.Millisecond
 	// leasePause is how often the wait looks for a resumed lease, which runs out meanwhile.
 	leasePause = 20 * time.Millisecond
+	// plainAwayMax is the longest absence after which a plain renewal ends the wait. A recovery takes longer.
+	plainAwayMax = time.Minute
 )
 
 // AwaitStandbys delays the start of a sole voter, which would elect itself at once although a standby may have been
@@ -27,8 +29,10 @@ const (
 //
 // The wait ends when all standbys have answered, a child is known, or standbyTimeout has passed. No other agent's answer
 // counts, because that agent may have been away too. A running lease on this host also ends it: its holder would lose
-// the lock, and a recovery waits for leases.
-func (r *Recovery) AwaitStandbys(ctx context.Context, standbys []consensus.Server) {
+// the lock, and a recovery waits for leases. A plain renewal names no deadline, and its token may come from a file, so it
+// counts only if this voter was away briefly.
+func (r *Recovery) AwaitStandbys(ctx context.Context, standbys []consensus.Server, away time.Duration) {
+	leaseRuns := func() bool { return r.cfg.LeaseRuns() || away < plainAwayMax && r.cfg.RenewsPlain() }
 	defer r.awaited.Store(nil)
 	waiting, cancel := context.WithTimeout(ctx, standbyTimeout)
 	var watching sync.WaitGroup
@@ -36,7 +40,7 @@ func (r *Recovery) AwaitStandbys(ctx context.Context, standbys []consensus.Serve
 	defer cancel()
 	watching.Go(func() {
 		defer cancel()
-		for !r.cfg.LeaseRuns() && sleep.For(waiting, leasePause) {
+		for !leaseRuns() && sleep.For(waiting, leasePause) {
 		}
 	})
 	for silent := standbys; r.findChild() == ""; {

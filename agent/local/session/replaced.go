@@ -29,6 +29,5 @@ func (h *Host) SetReplaced(replaced bool) {
 // NotePlainRenewal records that an application wants to renew a plain lock whose token it knows.
 func (h *Host) NotePlainRenewal() { h.plainRenewal.Store(true) }
 
-// LeaseRuns reports whether an application relies on a lease that only a leader can keep alive: it has a session whose
-// deadline has not passed, or has asked to renew a plain lock since this agent's start.
-func (h *Host) LeaseRuns() bool { return h.plainRenewal.Load() || h.LeaseLeft() > 0 }
+// RenewsPlain reports whether NotePlainRenewal was called since this agent's start.
+func (h *Host) RenewsPlain() bool { return h.plainRenewal.Load() }
