@@ -18,8 +18,8 @@ import (
 func TestLocksBeyondTheLimitWaitInTheirOrder(t *testing.T) {
 	needs.Slow(t)
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() { f.away = true })
-		f.breakStream()
+		f.With(func() { f.Away = true })
+		f.BreakStream()
 		synctest.Wait()
 		start := func(name string) pendingAcquire {
 			return s.startAcquire(t.Context(), newLockRequest(&raftlockv1.Acquire{Lock: name}, nil), nil)
@@ -34,7 +34,7 @@ func TestLocksBeyondTheLimitWaitInTheirOrder(t *testing.T) {
 		if e, ok := errors.AsType[*Error](err); !ok || e.Applied != AppliedNo || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v", err)
 		}
-		f.with(func() { f.away = false })
+		f.With(func() { f.Away = false })
 		if _, err := old.wait(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -47,7 +47,7 @@ func TestLocksBeyondTheLimitWaitInTheirOrder(t *testing.T) {
 
 func TestClosingEndsTheCallsInTheBacklog(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() { f.deaf = true })
+		f.With(func() { f.Deaf = true })
 		var calls sync.WaitGroup
 		for range unansweredMax + 2 {
 			calls.Go(func() {
@@ -57,7 +57,7 @@ func TestClosingEndsTheCallsInTheBacklog(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		f.with(func() { f.deaf = false })
+		f.With(func() { f.Deaf = false })
 		_ = s.Close(t.Context())
 		calls.Wait()
 	})
@@ -71,16 +71,16 @@ func TestReleasesInFlightAreBounded(t *testing.T) {
 			locks[i], _ = s.Lock(t.Context(), fmt.Sprint(i))
 		}
 		var before, after int
-		f.with(func() { f.deaf, before = true, f.requests })
+		f.With(func() { f.Deaf, before = true, f.Received })
 		for _, l := range locks {
 			l.StartUnlock()
 		}
 		synctest.Wait()
-		f.with(func() { f.deaf, after = false, f.requests })
+		f.With(func() { f.Deaf, after = false, f.Received })
 		if after-before != inFlightMax {
 			t.Errorf("%d releases were sent", after-before)
 		}
-		f.breakStream()
+		f.BreakStream()
 		if err := locks[len(locks)-1].Unlock(t.Context()); err != nil {
 			t.Error(err)
 		}
@@ -97,7 +97,7 @@ func TestWaitingCostsTheSameForEachWaiter(t *testing.T) {
 	}
 	cost := func(waiters int, length time.Duration) (used time.Duration) {
 		bubble(t, func(t *testing.T, f *fake, s *Session) {
-			f.strangerTakes("hot")
+			f.OtherTakes("hot")
 			for range waiters {
 				go func() { _, _ = s.Lock(t.Context(), "hot") }()
 			}

@@ -24,7 +24,7 @@ func TestBlockedLoggerDelaysNoDeadline(t *testing.T) {
 		<-granted(t)(s.Lock(t.Context(), "logged", WithHoldAtMost(time.Second))).Lost()
 		l := mustLock(t, s, "next")
 		working := l.Context()
-		f.with(func() { f.silent = true })
+		f.With(func() { f.Silent = true })
 		synctest.Wait()
 		time.Sleep(l.Left())
 		synctest.Wait()
@@ -41,7 +41,7 @@ func TestBlockedLoggerDelaysNoReconnect(t *testing.T) {
 		f := newFake(t)
 		s := f.session(WithGrace(0), WithLogger(slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))))
 		l := mustLock(t, s, "a")
-		f.breakStream()
+		f.BreakStream()
 		time.Sleep(3 * s.TTL())
 		if !l.Valid() {
 			t.Fatal("the lock was not renewed")
@@ -74,10 +74,10 @@ func TestBlockedTracerDelaysOnlyItsCall(t *testing.T) {
 		defer close(tracer.open)
 		s.tracer = tracer
 		go func() { _ = limited.Unlock(t.Context()) }()
-		f.breakStream()
+		f.BreakStream()
 		time.Sleep(3 * s.TTL())
-		if f.holder("limited") != 0 || !kept.Valid() {
-			t.Errorf("the lock with a maximum time has holder %d; the other is valid: %v", f.holder("limited"), kept.Valid())
+		if f.Holder("limited") != 0 || !kept.Valid() {
+			t.Errorf("the lock with a maximum time has holder %d; the other is valid: %v", f.Holder("limited"), kept.Valid())
 		}
 	})
 }

@@ -49,14 +49,14 @@ func TestTraceNamesTheCause(t *testing.T) {
 	type step func(*fakes, *fake)
 	var (
 		nothing  step = func(*fakes, *fake) {}
-		away     step = func(_ *fakes, f *fake) { f.with(func() { f.away = true }) }
-		dies     step = func(a *fakes, f *fake) { away(a, f); f.breakStream() }
-		returns  step = func(_ *fakes, f *fake) { f.with(func() { f.away = false }) }
-		shy      step = func(_ *fakes, f *fake) { f.with(func() { f.shy = true }) }
+		away     step = func(_ *fakes, f *fake) { f.With(func() { f.Away = true }) }
+		dies     step = func(a *fakes, f *fake) { away(a, f); f.BreakStream() }
+		returns  step = func(_ *fakes, f *fake) { f.With(func() { f.Away = false }) }
+		shy      step = func(_ *fakes, f *fake) { f.With(func() { f.Shy = true }) }
 		cutOff   step = func(_ *fakes, f *fake) { f.tellReach(noQuorum) }
-		taken    step = func(_ *fakes, f *fake) { f.strangerTakes("b") }
-		released step = func(_ *fakes, f *fake) { f.strangerLeaves("b") }
-		expires  step = func(a *fakes, _ *fake) { a.expire().strangerTakes("b") }
+		taken    step = func(_ *fakes, f *fake) { f.OtherTakes("b") }
+		released step = func(_ *fakes, f *fake) { f.OtherLeaves("b") }
+		expires  step = func(a *fakes, _ *fake) { a.expire().OtherTakes("b") }
 	)
 	lock := func(ctx context.Context, c *Client) { _, _ = c.Lock(ctx, "b") }
 	lockAll := func(ctx context.Context, c *Client) { _, _ = c.LockAll(ctx, []string{"b", "a", "b"}) }
@@ -109,7 +109,7 @@ func TestTraceNamesTheCause(t *testing.T) {
 func TestTraceNamesTheSessionsBacklog(t *testing.T) {
 	p, r := recorder()
 	traced(t, p, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() { f.deaf = true })
+		f.With(func() { f.Deaf = true })
 		for i := range unansweredMax {
 			s.startAcquire(t.Context(), newLockRequest(&raftlockv1.Acquire{Lock: fmt.Sprint(i)}, nil), nil)
 		}
@@ -120,7 +120,7 @@ func TestTraceNamesTheSessionsBacklog(t *testing.T) {
 		if got, want := acquireSpans(r, began), "a cancelled 0-1, backlog 0-1"; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
-		f.with(func() { f.deaf = false })
-		f.breakStream()
+		f.With(func() { f.Deaf = false })
+		f.BreakStream()
 	})
 }

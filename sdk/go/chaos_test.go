@@ -11,20 +11,22 @@ import (
 	"testing/synctest"
 	"time"
 
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
 // story uses every feature once. However often its streams break, the result must be the
 // same.
 func story(t *testing.T, f *fake) {
-	f.strangerTakes("wanted")
-	f.strangerTakes("taken")
+	f.OtherTakes("wanted")
+	f.OtherTakes("taken")
 	s := f.session()
 	a := mustLock(t, s, "a")
 	if _, err := s.TryLock(t.Context(), "taken"); !errors.Is(err, ErrHeld) {
 		t.Errorf("try: %v", err)
 	}
-	time.AfterFunc(2500*time.Millisecond, func() { f.strangerLeaves("wanted") })
+	time.AfterFunc(2500*time.Millisecond, func() { f.OtherLeaves("wanted") })
 	wanted := mustLock(t, s, "wanted")
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
@@ -45,15 +47,15 @@ func story(t *testing.T, f *fake) {
 	if token, err := anew.Token(); err != nil || token <= a.token {
 		t.Errorf("token %d after %d: %v", token, a.token, err)
 	}
-	f.with(func() {
-		if f.lock("taken").holder != stranger || len(f.lock("taken").queue) != 0 {
-			t.Errorf("taken: %v", f.lock("taken"))
+	f.With(func() {
+		if claims := f.Claims("taken"); len(claims) != 1 || claims[0].Standing.Seq != 0 {
+			t.Errorf("taken: %v", claims)
 		}
 	})
 	if err := s.Close(t.Context()); err != nil {
 		t.Errorf("close: %v", err)
 	}
-	if left := f.leftovers(); left != nil {
+	if left := f.Leftovers(); left != nil {
 		t.Errorf("left: %v", left)
 	}
 }
@@ -63,17 +65,17 @@ func TestStoryUnbroken(t *testing.T) {
 }
 
 func TestStreamBrokenAtEveryMessage(t *testing.T) {
-	for _, kind := range []cut{{}, {late: true}, {response: true}} {
-		name := fmt.Sprintf("response=%v,late=%v", kind.response, kind.late)
+	for _, kind := range []fakeagent.Cut{{}, {Late: true}, {Response: true}} {
+		name := fmt.Sprintf("response=%v,late=%v", kind.Response, kind.Late)
 		t.Run(name, func(t *testing.T) {
 			for k, hit := 1, true; hit && !t.Failed(); k++ {
 				synctest.Test(t, func(t *testing.T) {
 					f := newFake(t)
-					f.cuts = []cut{{at: k, response: kind.response, late: kind.late}}
+					f.Cuts = []fakeagent.Cut{{At: k, Response: kind.Response, Late: kind.Late}}
 					story(t, f)
-					hit = f.requests >= k && !kind.response || f.replies >= k && kind.response
+					hit = f.Received >= k && !kind.Response || f.Replies >= k && kind.Response
 					if t.Failed() {
-						t.Logf("cut at %d: %v", k, f.sent())
+						t.Logf("cut at %d: %v", k, f.Sent())
 					}
 				})
 			}
@@ -89,13 +91,13 @@ func TestStreamBrokenTwice(t *testing.T) {
 			for mix := range 8 {
 				synctest.Test(t, func(t *testing.T) {
 					f := newFake(t)
-					f.cuts = []cut{
-						{at: k, late: mix&1 != 0, response: mix&4 != 0},
-						{at: k + gap, late: mix&2 != 0, response: mix&4 != 0},
+					f.Cuts = []fakeagent.Cut{
+						{At: k, Late: mix&1 != 0, Response: mix&4 != 0},
+						{At: k + gap, Late: mix&2 != 0, Response: mix&4 != 0},
 					}
 					story(t, f)
 					if t.Failed() {
-						t.Logf("cut at %d and %d, mix %d: %v", k, k+gap, mix, f.sent())
+						t.Logf("cut at %d and %d, mix %d: %v", k, k+gap, mix, f.Sent())
 					}
 				})
 			}
@@ -150,14 +152,14 @@ func chaos(t *testing.T, f *fake, random *rand.Rand) {
 		time.Sleep(time.Duration(random.IntN(int(200 * time.Millisecond))))
 		harm(f, random)
 	}
-	f.with(func() { f.away, f.silent, f.cuts = false, false, nil })
+	f.With(func() { f.Away, f.Silent, f.Cuts = false, false, nil })
 	cancel()
 	<-changing
 	for range n {
 		<-users
 	}
 	time.Sleep(10 * time.Second)
-	if left := f.leftovers(); left != nil {
+	if left := f.Leftovers(); left != nil {
 		t.Errorf("left: %v", left)
 	}
 	s.mu.Lock()
@@ -206,39 +208,39 @@ func use(ctx context.Context, t *testing.T, f *fake, s *Session, random *rand.Ra
 }
 
 func judgeHold(t *testing.T, f *fake, l *Lock, wasLost bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if wasLost {
-		t.Errorf("%s/%d came back", l.name, l.seq)
-	}
-	if f.lock(l.name).holder != l.seq {
-		t.Errorf("%s/%d is valid, the holder is %d", l.name, l.seq, f.lock(l.name).holder)
-	}
-	if now := f.host.now(); now >= f.promised[l.seq] {
-		t.Errorf("%s/%d is valid at %v, promised until %v", l.name, l.seq, now, f.promised[l.seq])
-	}
+	f.With(func() {
+		if wasLost {
+			t.Errorf("%s/%d came back", l.name, l.seq)
+		}
+		if st := f.Requests[l.seq].Standing; st.GetLock() != l.name || st.GetState() != raftlockv1.Standing_STATE_HELD {
+			t.Errorf("%s/%d is valid, but the agent has %v", l.name, l.seq, st)
+		}
+		if now := f.host.now(); now >= f.Promised[l.seq] {
+			t.Errorf("%s/%d is valid at %v, promised until %v", l.name, l.seq, now, f.Promised[l.seq])
+		}
+	})
 }
 
 func harm(f *fake, random *rand.Rand) {
 	synctest.Wait() // a pause stops the process too, so no step may be half done
 	switch random.IntN(8) {
 	case 0:
-		f.with(func() { f.away = true })
+		f.With(func() { f.Away = true })
 	case 1:
-		f.with(func() { f.away = false })
+		f.With(func() { f.Away = false })
 	case 2:
-		f.breakStream()
+		f.BreakStream()
 	case 3:
-		f.with(func() { f.silent = !f.silent })
+		f.With(func() { f.Silent = !f.Silent })
 	case 4:
 		f.host.jump(time.Duration(random.IntN(int(3 * time.Second))))
 	case 5:
-		f.with(func() { f.cuts = []cut{{at: f.requests + 1 + random.IntN(4), late: random.IntN(2) == 0}} })
+		f.With(func() { f.Cuts = []fakeagent.Cut{{At: f.Received + 1 + random.IntN(4), Late: random.IntN(2) == 0}} })
 	case 6:
-		f.with(func() { f.cuts = []cut{{at: f.replies + 1 + random.IntN(4), response: true}} })
+		f.With(func() { f.Cuts = []fakeagent.Cut{{At: f.Replies + 1 + random.IntN(4), Response: true}} })
 	case 7:
 		name := string(rune('a' + random.IntN(3)))
-		f.strangerTakes(name)
-		time.AfterFunc(time.Duration(random.IntN(int(time.Second))), func() { f.strangerLeaves(name) })
+		f.OtherTakes(name)
+		time.AfterFunc(time.Duration(random.IntN(int(time.Second))), func() { f.OtherLeaves(name) })
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/sdk/go/internal/reused"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 )
 
 func TestLocksCopyTheirNames(t *testing.T) {
@@ -131,7 +132,7 @@ func TestMetadataIsCopied(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			f.with(func() { f.deaf = true })
+			f.With(func() { f.Deaf = true })
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			if err := l.Describe(ctx, metadata()); !errors.Is(err, ErrCancelled) {
@@ -140,17 +141,17 @@ func TestMetadataIsCopied(t *testing.T) {
 			synctest.Wait()
 			m.Overwrite()
 			var sent map[string]string
-			f.with(func() {
-				f.deaf = false
-				f.onRequest = func(r *raftlockv1.SessionRequest) {
+			f.With(func() {
+				f.Deaf = false
+				f.OnRequest = func(r *raftlockv1.SessionRequest) {
 					if d := r.GetDescribe(); d != nil {
 						sent = d.Metadata
 					}
 				}
 			})
-			f.breakStream()
+			f.BreakStream()
 			time.Sleep(time.Second)
-			f.with(func() { check(t, sent) })
+			f.With(func() { check(t, sent) })
 		})
 	})
 }
@@ -167,8 +168,8 @@ func TestWithSocketCopiesThePath(t *testing.T) {
 }
 
 func TestGetCopiesTheName(t *testing.T) {
-	path := socketPath(t)
-	serveAgent(t, path, &librarian{get: func(context.Context, *raftlockv1.GetRequest) (*raftlockv1.GetResponse, error) {
+	path := fakeagent.Socket(t)
+	fakeagent.Serve(t, path, &librarian{get: func(context.Context, *raftlockv1.GetRequest) (*raftlockv1.GetResponse, error) {
 		return found(alone), nil
 	}})
 	c := clientOf(t, path)
@@ -195,8 +196,8 @@ func TestGetCopiesTheName(t *testing.T) {
 func TestIteratorsCopyTheirArguments(t *testing.T) {
 	var m reused.Memory
 	t.Run("Locks", func(t *testing.T) {
-		path, got := socketPath(t), make(chan *raftlockv1.ListRequest, 1)
-		serveAgent(t, path, &librarian{list: func(r *raftlockv1.ListRequest) (*raftlockv1.ListResponse, error) {
+		path, got := fakeagent.Socket(t), make(chan *raftlockv1.ListRequest, 1)
+		fakeagent.Serve(t, path, &librarian{list: func(r *raftlockv1.ListRequest) (*raftlockv1.ListResponse, error) {
 			got <- r
 			return &raftlockv1.ListResponse{}, nil
 		}})
@@ -212,9 +213,9 @@ func TestIteratorsCopyTheirArguments(t *testing.T) {
 		}
 	})
 	t.Run("Watch", func(t *testing.T) {
-		path := socketPath(t)
+		path := fakeagent.Socket(t)
 		agent := &reporter{scripts: []script{{send: []*raftlockv1.WatchResponse{{Missed: true}}, wait: true}}}
-		serveAgent(t, path, agent)
+		fakeagent.Serve(t, path, agent)
 		changes := clientOf(t, path).Watch(soon(t), WatchFilter{Prefix: m.String("order")})
 		m.Overwrite()
 		for _, err := range changes {

@@ -27,7 +27,7 @@ func giveBacksOf(s *Session) int {
 
 func TestValidUntilTheDeadline(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() { f.silent = true })
+		f.With(func() { f.Silent = true })
 		l := mustLock(t, s, "a")
 		v := holderShare(DefaultTTL)
 		time.Sleep(v - 1)
@@ -45,7 +45,7 @@ func TestValidUntilTheDeadline(t *testing.T) {
 
 func TestLeftAndDeadline(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() { f.silent = true })
+		f.With(func() { f.Silent = true })
 		l := mustLock(t, s, "a")
 		v := holderShare(DefaultTTL)
 		at := f.host.now() + v
@@ -57,7 +57,7 @@ func TestLeftAndDeadline(t *testing.T) {
 		if l.Left() != 0 || l.Deadline() != at {
 			t.Errorf("past the deadline: left %v, deadline %v", l.Left(), l.Deadline())
 		}
-		f.with(func() { f.silent = false })
+		f.With(func() { f.Silent = false })
 		time.Sleep(DefaultTTL)
 		l = mustLock(t, s, "b")
 		if err := l.Unlock(t.Context()); err != nil || l.Left() != 0 {
@@ -81,10 +81,10 @@ func TestLeaseExtendsTheDeadline(t *testing.T) {
 
 func TestDeadlineMovesForwardOnly(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() { f.silent = true })
+		f.With(func() { f.Silent = true })
 		mustLock(t, s, "a")
 		v := s.Deadline()
-		f.tellLease(v - time.Second)
+		f.TellLease(v - time.Second)
 		synctest.Wait()
 		if s.Deadline() != v || lockDeadline(s, 2) != v {
 			t.Errorf("%v and %v, want %v", s.Deadline(), lockDeadline(s, 2), v)
@@ -96,11 +96,11 @@ func TestDeadlineMovesForwardOnly(t *testing.T) {
 // that would move the deadline ahead again. The lock must stay lost.
 func TestExpiredLockStaysLost(t *testing.T) {
 	for name, news := range map[string]func(f *fake){
-		"lease": func(f *fake) { f.tellLease(f.host.now() + time.Second) },
+		"lease": func(f *fake) { f.TellLease(f.host.now() + time.Second) },
 		"standing": func(f *fake) {
-			f.with(func() {
-				f.v = f.host.now() + time.Second
-				f.update(f.stream, 2)
+			f.With(func() {
+				f.Deadline = f.host.now() + time.Second
+				f.Requests[2].Update()
 			})
 		},
 	} {
@@ -115,7 +115,7 @@ func TestExpiredLockStaysLost(t *testing.T) {
 				// The lock stays lost, and the hold is given back.
 				time.Sleep(DefaultTTL)
 				wantLost(t, l)
-				if f.holder("a") != 0 {
+				if f.Holder("a") != 0 {
 					t.Error("kept in the cluster")
 				}
 				mustLock(t, s, "a")
@@ -151,13 +151,12 @@ func TestEveryCheckLooksAtTheClock(t *testing.T) {
 func TestAgentSaysLost(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		l := mustLock(t, s, "a")
-		f.with(func() {
-			f.leave(2, raftlockv1.Reason_REASON_LOST)
-			f.update(f.stream, 2)
+		f.With(func() {
+			f.Lose(2, raftlockv1.Reason_REASON_LOST)
 		})
 		synctest.Wait()
 		wantLost(t, l)
-		if slices.Contains(f.sent(), "lost") {
+		if slices.Contains(f.Sent(), "lost") {
 			t.Error("given back though it is gone")
 		}
 	})
@@ -174,7 +173,7 @@ func TestLostIsGivenBackBeforeTheLockIsTakenAnew(t *testing.T) {
 		if token, err := anew.Token(); err != nil || token != 2 {
 			t.Errorf("token %d: %v", token, err)
 		}
-		kinds := f.sent()
+		kinds := f.Sent()
 		if tail := kinds[len(kinds)-2:]; !slices.Equal(tail, []string{"lost", "acquire"}) {
 			t.Errorf("sent %v", kinds)
 		}
@@ -184,26 +183,26 @@ func TestLostIsGivenBackBeforeTheLockIsTakenAnew(t *testing.T) {
 func TestLostIsGivenBackOverStreams(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		mustLock(t, s, "a")
-		f.with(func() { f.deaf = true })
+		f.With(func() { f.Deaf = true })
 		synctest.Wait()
 		f.host.jump(holderShare(DefaultTTL))
 		time.Sleep(DefaultTTL)
 		for range 2 {
-			f.breakStream()
+			f.BreakStream()
 			time.Sleep(2 * time.Second)
 		}
-		f.with(func() {
-			for _, m := range f.log {
+		f.With(func() {
+			for _, m := range f.Log {
 				for _, b := range m.GetReconcile().GetNamed() {
 					t.Errorf("still named: %v", b)
 				}
 			}
-			f.deaf = false
+			f.Deaf = false
 		})
-		f.breakStream()
+		f.BreakStream()
 		time.Sleep(2 * time.Second)
-		if f.holder("a") != 0 || giveBacksOf(s) != 0 {
-			t.Errorf("holder %d, %d to give back", f.holder("a"), giveBacksOf(s))
+		if f.Holder("a") != 0 || giveBacksOf(s) != 0 {
+			t.Errorf("holder %d, %d to give back", f.Holder("a"), giveBacksOf(s))
 		}
 	})
 }
@@ -212,36 +211,36 @@ func TestLostIsGivenBackOverStreams(t *testing.T) {
 func TestLostWhileReconciling(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		l := mustLock(t, s, "a")
-		f.with(func() {
-			f.silent = true
-			f.onRequest = func(m *raftlockv1.SessionRequest) {
+		f.With(func() {
+			f.Silent = true
+			f.OnRequest = func(m *raftlockv1.SessionRequest) {
 				if m.GetReconcile() != nil {
-					f.onRequest = nil
+					f.OnRequest = nil
 					f.host.jump(holderShare(DefaultTTL))
 				}
 			}
 		})
-		f.breakStream()
+		f.BreakStream()
 		time.Sleep(time.Second)
 		wantLost(t, l)
-		if f.holder("a") != 0 || giveBacksOf(s) != 0 {
-			t.Errorf("holder %d, %d to give back", f.holder("a"), giveBacksOf(s))
+		if f.Holder("a") != 0 || giveBacksOf(s) != 0 {
+			t.Errorf("holder %d, %d to give back", f.Holder("a"), giveBacksOf(s))
 		}
 	})
 }
 
 func TestGrantPastItsDeadline(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() { f.silent = true })
-		f.strangerTakes("a")
-		time.AfterFunc(DefaultTTL, func() { f.strangerLeaves("a") })
+		f.With(func() { f.Silent = true })
+		f.OtherTakes("a")
+		time.AfterFunc(DefaultTTL, func() { f.OtherLeaves("a") })
 		_, err := s.Lock(t.Context(), "a")
 		var e *Error
 		if !errors.Is(err, ErrLost) || !errors.As(err, &e) || e.Applied != AppliedUnknown {
 			t.Errorf("%v: it was granted for a while", err)
 		}
 		synctest.Wait()
-		if f.holder("a") != 0 {
+		if f.Holder("a") != 0 {
 			t.Error("kept in the cluster")
 		}
 	})
@@ -258,11 +257,11 @@ func TestGrantLostBeforeLockReturns(t *testing.T) {
 			}
 			return now
 		}))
-		f.strangerTakes("a")
+		f.OtherTakes("a")
 		time.AfterFunc(time.Second+time.Millisecond, func() {
 			synctest.Wait()
 			suspend.Store(true) // right after the clock was read for the grant
-			f.strangerLeaves("a")
+			f.OtherLeaves("a")
 		})
 		_, err := s.Lock(t.Context(), "a")
 		var e *Error
@@ -278,13 +277,12 @@ func TestGrantLostBeforeLockReturns(t *testing.T) {
 // unknown.
 func TestGrantThatWentUnheard(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.strangerTakes("a")
+		f.OtherTakes("a")
 		errs := make(chan error)
 		go func() { _, err := s.Lock(t.Context(), "a"); errs <- err }()
 		synctest.Wait()
-		f.with(func() {
-			f.leave(2, raftlockv1.Reason_REASON_LOST)
-			f.update(f.stream, 2)
+		f.With(func() {
+			f.Lose(2, raftlockv1.Reason_REASON_LOST)
 		})
 		var e *Error
 		if err := <-errs; !errors.Is(err, ErrLost) || !errors.As(err, &e) || e.Applied != AppliedUnknown {
@@ -298,16 +296,16 @@ func TestRevoked(t *testing.T) {
 		revoked, other := mustLock(t, s, "a"), mustLock(t, s, "b")
 		time.Sleep(time.Second)
 		frozen := lockDeadline(s, 2)
-		f.with(func() {
-			f.seqs[2].standing.Revoked = true
-			f.update(f.stream, 2)
+		f.With(func() {
+			f.Requests[2].Standing.Revoked = true
+			f.Requests[2].Update()
 		})
 		synctest.Wait()
 		if !closed(revoked.Revoked()) || closed(other.Revoked()) || !revoked.Valid() {
 			t.Error("revoked is still held, and told")
 		}
 		for range 5 {
-			f.breakStream() // a reconcile does not move it either
+			f.BreakStream() // a reconcile does not move it either
 			time.Sleep(time.Second)
 		}
 		if !revoked.Valid() || lockDeadline(s, 2) != frozen {
@@ -326,14 +324,14 @@ func TestRevoked(t *testing.T) {
 func TestOnlyWhatTheStreamSpokeOfMoves(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		l := mustLock(t, s, "a")
-		f.with(func() { f.silent = true })
+		f.With(func() { f.Silent = true })
 		synctest.Wait()
 		v := lockDeadline(s, 2)
 		time.Sleep(v - f.host.now() - time.Second)
-		f.with(func() { f.deaf = true }) // it attaches, but does not reconcile
-		f.breakStream()
+		f.With(func() { f.Deaf = true }) // it attaches, but does not reconcile
+		f.BreakStream()
 		time.Sleep(100 * time.Millisecond)
-		f.tellLease(f.host.now() + holderShare(DefaultTTL))
+		f.TellLease(f.host.now() + holderShare(DefaultTTL))
 		synctest.Wait()
 		if s.Deadline() <= v || lockDeadline(s, 2) != v || !l.Valid() {
 			t.Errorf("session %v, hold %v, was %v", s.Deadline(), lockDeadline(s, 2), v)
@@ -346,8 +344,7 @@ func TestOnlyWhatTheStreamSpokeOfMoves(t *testing.T) {
 func TestLeaseOfAnotherClockIsIgnored(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		v := s.Deadline()
-		f.tell(&raftlockv1.SessionResponse{Response: &raftlockv1.SessionResponse_Lease{
-			Lease: &raftlockv1.Lease{DeadlineNanos: uint64(v + time.Hour), ClockNanos: uint64(f.host.now() + 1)}}})
+		f.Tell(&raftlockv1.Lease{DeadlineNanos: uint64(v + time.Hour), ClockNanos: uint64(f.host.now() + 1)})
 		synctest.Wait()
 		if s.Deadline() != v {
 			t.Errorf("moved to %v", s.Deadline())
@@ -358,7 +355,7 @@ func TestLeaseOfAnotherClockIsIgnored(t *testing.T) {
 func TestSmallerTTLCountsFirst(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		l := mustLock(t, s, "a")
-		f.with(func() { f.silent, f.deaf = true, true })
+		f.With(func() { f.Silent, f.Deaf = true, true })
 		done := make(chan error)
 		go func() { done <- s.SetTTL(context.Background(), time.Second) }()
 		synctest.Wait()
@@ -367,20 +364,20 @@ func TestSmallerTTLCountsFirst(t *testing.T) {
 			t.Errorf("%v and %v, want %v", lockDeadline(s, 2), s.Deadline(), want)
 		}
 		// This lease was computed from the larger TTL and was already on its way.
-		f.tellLease(f.host.now() + holderShare(DefaultTTL))
+		f.TellLease(f.host.now() + holderShare(DefaultTTL))
 		synctest.Wait()
 		if lockDeadline(s, 2) != want {
 			t.Errorf("%v, want %v", lockDeadline(s, 2), want)
 		}
 		// A later lease of the larger TTL counts only as much as one of the smaller TTL.
 		time.Sleep(100 * time.Millisecond)
-		f.tellLease(f.host.now() + holderShare(DefaultTTL))
+		f.TellLease(f.host.now() + holderShare(DefaultTTL))
 		synctest.Wait()
 		if want = f.host.now() + holderShare(time.Second); lockDeadline(s, 2) != want {
 			t.Errorf("%v, want %v", lockDeadline(s, 2), want)
 		}
-		f.with(func() { f.silent, f.deaf = false, false })
-		f.breakStream()
+		f.With(func() { f.Silent, f.Deaf = false, false })
+		f.BreakStream()
 		if err := <-done; err != nil || s.TTL() != time.Second {
 			t.Errorf("%v, TTL %v", err, s.TTL())
 		}
@@ -395,24 +392,24 @@ func TestSmallerTTLCountsFirst(t *testing.T) {
 // computes the deadline from the smaller TTL. A lock that is granted then is not lost.
 func TestGrantWhileASmallerTTLIsRequestedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.strangerTakes("a")
+		f.OtherTakes("a")
 		errs := make(chan error)
 		go func() { _, err := s.Lock(t.Context(), "a"); errs <- err }()
 		synctest.Wait()
-		f.with(func() { f.silent, f.deaf = true, true })
+		f.With(func() { f.Silent, f.Deaf = true, true })
 		go func() { _ = s.SetTTL(context.Background(), time.Second) }()
 		synctest.Wait()
-		f.with(func() { // it attaches and reconciles, but does not answer SetTTL
-			f.onRequest = func(m *raftlockv1.SessionRequest) { f.deaf = m.GetResume() == nil }
+		f.With(func() { // it attaches and reconciles, but does not answer SetTTL
+			f.OnRequest = func(m *raftlockv1.SessionRequest) { f.Deaf = m.GetResume() == nil }
 		})
-		f.breakStream()
+		f.BreakStream()
 		time.Sleep(100 * time.Millisecond)
-		f.with(func() { f.v = f.host.now() + holderShare(time.Second) })
-		f.strangerLeaves("a")
+		f.With(func() { f.Deadline = f.host.now() + holderShare(time.Second) })
+		f.OtherLeaves("a")
 		if err := <-errs; err != nil {
 			t.Error(err)
 		}
-		f.with(func() { f.onRequest = nil })
+		f.With(func() { f.OnRequest = nil })
 	})
 }
 
@@ -435,20 +432,20 @@ func TestLargerTTLCountsLater(t *testing.T) {
 func TestSetTTLOfUnknownOutcome(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		mustLock(t, s, "a")
-		f.with(func() {
-			f.silent = true
-			f.refuse["ttl"] = &raftlockv1.Answer{Reason: raftlockv1.Reason_REASON_NO_QUORUM, Unknown: true}
+		f.With(func() {
+			f.Silent = true
+			f.NextAnswer["ttl"] = &raftlockv1.Answer{Reason: raftlockv1.Reason_REASON_NO_QUORUM, Unknown: true}
 		})
 		if err := s.SetTTL(t.Context(), time.Second); !errors.Is(err, ErrNoQuorum) {
 			t.Errorf("%v", err)
 		}
 		want := f.host.now() + holderShare(time.Second)
-		f.tellLease(f.host.now() + holderShare(DefaultTTL))
+		f.TellLease(f.host.now() + holderShare(DefaultTTL))
 		synctest.Wait()
 		if lockDeadline(s, 2) != want {
 			t.Errorf("%v, want %v: the smaller may be in force", lockDeadline(s, 2), want)
 		}
-		f.with(func() { f.silent = false })
+		f.With(func() { f.Silent = false })
 		if err := s.SetTTL(t.Context(), DefaultTTL); err != nil {
 			t.Error(err)
 		}
@@ -457,7 +454,7 @@ func TestSetTTLOfUnknownOutcome(t *testing.T) {
 
 func TestSetTTLTakesTurns(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() { f.deaf = true })
+		f.With(func() { f.Deaf = true })
 		errs := make(chan error)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -481,13 +478,13 @@ func TestSetTTLTakesTurns(t *testing.T) {
 
 func TestBeats(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() { f.log = nil })
+		f.With(func() { f.Log = nil })
 		time.Sleep(DefaultTTL)
-		f.with(func() {
-			if n := len(f.log); n != heartbeatsPerTTL {
+		f.With(func() {
+			if n := len(f.Log); n != heartbeatsPerTTL {
 				t.Errorf("%d beats a TTL", n)
 			}
-			for _, m := range f.log {
+			for _, m := range f.Log {
 				if m.GetBeat() == nil || m.AckMark != 1 {
 					t.Errorf("%v", m)
 				}

@@ -22,21 +22,21 @@ func neverCalled(t *testing.T) func(context.Context, *Lock) error {
 func TestDoHoldsTheLockForTheWork(t *testing.T) {
 	withClient(t, func(t *testing.T, a *fakes, c *Client, log *logBook) {
 		f := a.current.Load()
-		f.strangerTakes("a")
-		time.AfterFunc(time.Second, func() { f.strangerLeaves("a") })
+		f.OtherTakes("a")
+		time.AfterFunc(time.Second, func() { f.OtherLeaves("a") })
 		for _, want := range []error{nil, errOfWork} {
 			err := c.Do(t.Context(), "a", func(ctx context.Context, l *Lock) error {
 				time.Sleep(time.Hour)
-				if !l.Valid() || f.holder("a") != l.seq || ctx.Err() != nil {
-					t.Errorf("valid %v, holder %d, told %v", l.Valid(), f.holder("a"), ctx.Err())
+				if !l.Valid() || f.Holder("a") != l.seq || ctx.Err() != nil {
+					t.Errorf("valid %v, holder %d, told %v", l.Valid(), f.Holder("a"), ctx.Err())
 				}
 				if err := granted(t)(c.LockAgain(ctx, "a")).Unlock(ctx); err != nil {
 					t.Error(err)
 				}
 				return want
 			}, WithWaitAtMost(time.Minute))
-			if err != want || f.holder("a") != 0 || log.has("WARN", "") {
-				t.Errorf("got %v, want %v; holder %d\n%s", err, want, f.holder("a"), log)
+			if err != want || f.Holder("a") != 0 || log.has("WARN", "") {
+				t.Errorf("got %v, want %v; holder %d\n%s", err, want, f.Holder("a"), log)
 			}
 		}
 	})
@@ -51,8 +51,8 @@ func TestDoKeepsTheLockUntilWorkThatWasToldReturns(t *testing.T) {
 		"deadline":  {func(*fake, *Client, *Lock, context.CancelFunc) { time.Sleep(time.Minute) }, context.DeadlineExceeded},
 		"closed":    {func(_ *fake, c *Client, _ *Lock, _ context.CancelFunc) { go func() { _ = c.Close() }() }, ErrClosed},
 		"revoked": {func(f *fake, _ *Client, l *Lock, _ context.CancelFunc) {
-			f.tell(&raftlockv1.SessionResponse{Response: &raftlockv1.SessionResponse_Update{Update: &raftlockv1.Update{
-				Standing: &raftlockv1.Standing{Seq: l.seq, Token: l.token, State: raftlockv1.Standing_STATE_HELD, Revoked: true}}}})
+			f.Tell(&raftlockv1.Update{
+				Standing: &raftlockv1.Standing{Seq: l.seq, Token: l.token, State: raftlockv1.Standing_STATE_HELD, Revoked: true}})
 		}, ErrRevoked},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -63,13 +63,13 @@ func TestDoKeepsTheLockUntilWorkThatWasToldReturns(t *testing.T) {
 				err := client.Do(ctx, "a", func(ctx context.Context, l *Lock) error {
 					c.tell(f, client, l, cancel)
 					<-ctx.Done()
-					if time.Sleep(time.Second); !l.Valid() || f.holder("a") == 0 {
-						t.Errorf("valid %v, holder %d", l.Valid(), f.holder("a"))
+					if time.Sleep(time.Second); !l.Valid() || f.Holder("a") == 0 {
+						t.Errorf("valid %v, holder %d", l.Valid(), f.Holder("a"))
 					}
 					return ctx.Err()
 				})
-				if synctest.Wait(); !errors.Is(err, c.want) || errors.Is(err, ErrLost) || f.holder("a") != 0 {
-					t.Errorf("holder %d: %v", f.holder("a"), err)
+				if synctest.Wait(); !errors.Is(err, c.want) || errors.Is(err, ErrLost) || f.Holder("a") != 0 {
+					t.Errorf("holder %d: %v", f.Holder("a"), err)
 				}
 			})
 		})
@@ -103,7 +103,7 @@ func TestDoReportsNoFailureIfOnlyItsReleaseIsLate(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				if err := c.Do(ctx, "a", func(context.Context, *Lock) error {
-					f.with(func() { f.deaf = true })
+					f.With(func() { f.Deaf = true })
 					time.AfterFunc(time.Second, func() { end(c, cancel) })
 					return nil
 				}); err != nil {
@@ -117,8 +117,8 @@ func TestDoReportsNoFailureIfOnlyItsReleaseIsLate(t *testing.T) {
 func TestDoReleasesTheLockAtAPanic(t *testing.T) {
 	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
 		defer func() {
-			if got := recover(); got != errOfWork || a.current.Load().holder("a") != 0 {
-				t.Errorf("recovered %v; holder %d", got, a.current.Load().holder("a"))
+			if got := recover(); got != errOfWork || a.current.Load().Holder("a") != 0 {
+				t.Errorf("recovered %v; holder %d", got, a.current.Load().Holder("a"))
 			}
 		}()
 		_ = c.Do(t.Context(), "a", func(context.Context, *Lock) error { panic(errOfWork) })
@@ -128,7 +128,7 @@ func TestDoReleasesTheLockAtAPanic(t *testing.T) {
 func TestDoWithoutTheLock(t *testing.T) {
 	withClient(t, func(t *testing.T, a *fakes, c *Client, log *logBook) {
 		f, ctx := a.current.Load(), t.Context()
-		f.strangerTakes("busy")
+		f.OtherTakes("busy")
 		if ran, err := c.TryDo(ctx, "busy", neverCalled(t)); ran || err != nil {
 			t.Errorf("a try of a held lock: %v, %v", ran, err)
 		}
@@ -144,8 +144,8 @@ func TestDoWithoutTheLock(t *testing.T) {
 				t.Errorf("bad input: %v", err)
 			}
 		}
-		f.with(func() { f.away = true })
-		f.breakStream()
+		f.With(func() { f.Away = true })
+		f.BreakStream()
 		ran, err := c.TryDo(ctx, "a", neverCalled(t), WithWaitAtMost(7*time.Second))
 		if synctest.Wait(); ran || !errors.Is(err, ErrUnavailable) || !log.has("WARN", "still waiting") {
 			t.Errorf("without an agent: %v, %v\n%s", ran, err, log)
@@ -158,7 +158,7 @@ func TestDoBeginsNoWorkDuringClose(t *testing.T) {
 		f := a.current.Load()
 		_, end := beginWork(t, c)
 		defer end()
-		f.strangerTakes("busy")
+		f.OtherTakes("busy")
 		waited := make(chan error)
 		go func() { waited <- c.Do(t.Context(), "busy", neverCalled(t)) }()
 		synctest.Wait()
@@ -166,10 +166,10 @@ func TestDoBeginsNoWorkDuringClose(t *testing.T) {
 		synctest.Wait()
 		began := time.Now()
 		later := c.Do(t.Context(), "busy", neverCalled(t))
-		f.strangerLeaves("busy")
+		f.OtherLeaves("busy")
 		for _, err := range []error{later, <-waited} {
-			if synctest.Wait(); !errors.Is(err, ErrClosed) || f.holder("busy") != 0 || time.Since(began) > 0 {
-				t.Errorf("holder %d after %v: %v", f.holder("busy"), time.Since(began), err)
+			if synctest.Wait(); !errors.Is(err, ErrClosed) || f.Holder("busy") != 0 || time.Since(began) > 0 {
+				t.Errorf("holder %d after %v: %v", f.Holder("busy"), time.Since(began), err)
 			}
 		}
 	})

@@ -9,6 +9,6 @@ func StandIn() Option {
 		if err != nil {
 			panic(err)
 		}
-		f.real, c.clock, c.dialer = clock, clock, f.dial
+		f.Now, f.VirtualTime, c.clock, c.dialer = clock, false, clock, f.dial
 	}
 }

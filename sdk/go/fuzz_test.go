@@ -56,7 +56,7 @@ func FuzzAnswers(f *testing.F) {
 			agent := newFake(calm{t})
 			s := agent.session()
 			l := mustLock(t, s, "a")
-			agent.with(func() { agent.silent, agent.deaf = true, true })
+			agent.With(func() { agent.Silent, agent.Deaf = true, true })
 			token, err := l.Token()
 			if err != nil {
 				t.Fatal(err)

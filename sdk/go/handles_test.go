@@ -110,7 +110,7 @@ func (m *handleModel) step(random *rand.Rand) {
 		{"discard", 10, func() { h.Discard(); m.left(h) }},
 		{"downgrade", 10, func() { m.convert(h, true) }},
 		{"upgrade", 10, func() { m.convert(h, false) }},
-		{"break the stream", 3, func() { m.f.breakStream(); time.Sleep(time.Second) }},
+		{"break the stream", 3, func() { m.f.BreakStream(); time.Sleep(time.Second) }},
 		{"take away", 4, func() { m.takeAway(h.grant) }},
 		{"pause", 2, func() { m.f.host.jump(time.Minute); m.loseAll(); time.Sleep(2 * time.Second) }},
 		{"close", 1, func() { m.expect("close", m.s.Close(m.t.Context()), nil); m.closed = true; m.loseAll() }},
@@ -213,9 +213,8 @@ func (m *handleModel) convert(h *modelHandle, shared bool) {
 
 func (m *handleModel) takeAway(h *modelHold) {
 	h.lost = true
-	m.f.with(func() {
-		m.f.leave(h.seq, raftlockv1.Reason_REASON_REVOKED)
-		m.f.update(m.f.stream, h.seq)
+	m.f.With(func() {
+		m.f.Lose(h.seq, raftlockv1.Reason_REASON_REVOKED)
 	})
 }
 
@@ -233,7 +232,7 @@ func (m *handleModel) check() {
 		m.expect(fmt.Sprint("context of handle ", i), context.Cause(h.Context()), h.want())
 		valid[h.Lock] = err == nil
 		var real *raftlockv1.Standing
-		m.f.with(func() { real = m.f.told(h.grant.seq) })
+		m.f.With(func() { real = m.f.Requests[h.grant.seq].Told() })
 		if h.Valid() != (err == nil) || (h.Left() > 0) != (err == nil) || err == nil && (token != real.Token || h.Shared() != h.grant.shared) {
 			m.t.Fatalf("handle %d: valid %v, token %d, shared %v; the cluster has %v, after %q", i, h.Valid(), token, h.Shared(), real, m.history)
 		}
@@ -244,7 +243,7 @@ func (m *handleModel) check() {
 			m.t.Fatalf("set %d: want valid %v, after %q", i, want, m.history)
 		}
 	}
-	if got, want := m.f.leftovers(), len(m.holds("a"))+len(m.holds("b")); len(got) != want {
+	if got, want := m.f.Leftovers(), len(m.holds("a"))+len(m.holds("b")); len(got) != want {
 		m.t.Fatalf("the cluster has %v, want %d holds, after %q", got, want, m.history)
 	}
 }
@@ -257,7 +256,7 @@ func TestDiscardOfAnInnerHandleKeepsTheMinimumTime(t *testing.T) {
 		outer.StartUnlock()
 		inner.Discard()
 		synctest.Wait()
-		if sent := f.sent(); sent[len(sent)-1] != "release" {
+		if sent := f.Sent(); sent[len(sent)-1] != "release" {
 			t.Errorf("sent %v", sent)
 		}
 	})

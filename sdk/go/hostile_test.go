@@ -14,15 +14,15 @@ import (
 // truth on the next one.
 func TestGrantWithoutATokenIsNotBelieved(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() {
-			f.refuse["acquire"] = &raftlockv1.Answer{Reason: ok, Standing: &raftlockv1.Standing{
+		f.With(func() {
+			f.NextAnswer["acquire"] = &raftlockv1.Answer{Reason: ok, Standing: &raftlockv1.Standing{
 				Seq: 2, State: raftlockv1.Standing_STATE_HELD, Lock: "a", DeadlineNanos: uint64(f.host.now() + time.Hour)}}
 		})
 		if token, err := mustLock(t, s, "a").Token(); err != nil || token == 0 {
 			t.Errorf("token %d, %v", token, err)
 		}
-		if f.dials != 2 {
-			t.Errorf("%d streams", f.dials)
+		if f.Dials != 2 {
+			t.Errorf("%d streams", f.Dials)
 		}
 	})
 }
@@ -32,13 +32,13 @@ func TestGrantWithoutATokenIsNotBelieved(t *testing.T) {
 func TestTinyTTLStopsNoRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		f.attach = func(a *raftlockv1.Attached) { a.TtlNanos = 1 }
+		f.Attach = func(a *raftlockv1.Attached) { a.TtlNanos = 1 }
 		s := f.session()
 		l := mustLock(t, s, "a")
 		time.Sleep(time.Second)
-		f.with(func() {
-			if f.requests > 60 {
-				t.Errorf("%d requests in a second", f.requests)
+		f.With(func() {
+			if f.Received > 60 {
+				t.Errorf("%d requests in a second", f.Received)
 			}
 		})
 		if err := errors.Join(l.Unlock(t.Context()), s.Close(context.Background())); err != nil {

@@ -26,7 +26,7 @@ func TestCloseKeepsAllLocksForWorkThatRuns(t *testing.T) {
 		work, end := beginWork(t, c)
 		other := granted(t)(c.Lock(t.Context(), "other"))
 		again := granted(t)(c.LockAgain(work.Context(), "work"))
-		f.strangerTakes("busy")
+		f.OtherTakes("busy")
 		waited := make(chan error, 1)
 		go func() { waited <- errorOf(c.Lock(t.Context(), "busy")) }()
 
@@ -46,15 +46,15 @@ func TestCloseKeepsAllLocksForWorkThatRuns(t *testing.T) {
 				t.Errorf("unlock: %v", err)
 			}
 		}
-		f.strangerLeaves("busy")
-		f.breakStream() // a resume lists the locks
+		f.OtherLeaves("busy")
+		f.BreakStream() // a resume lists the locks
 		time.Sleep(time.Hour)
-		if f.holder("work") == 0 || f.holder("other") == 0 || f.holder("busy") != 0 || log.has("WARN", "lock lost") {
-			t.Errorf("holders: work %d, other %d, busy %d\n%s", f.holder("work"), f.holder("other"), f.holder("busy"), log)
+		if f.Holder("work") == 0 || f.Holder("other") == 0 || f.Holder("busy") != 0 || log.has("WARN", "lock lost") {
+			t.Errorf("holders: work %d, other %d, busy %d\n%s", f.Holder("work"), f.Holder("other"), f.Holder("busy"), log)
 		}
 		end()
-		if synctest.Wait(); f.holder("work") != 0 || f.holder("other") != 0 {
-			t.Errorf("after the work: work %d, other %d", f.holder("work"), f.holder("other"))
+		if synctest.Wait(); f.Holder("work") != 0 || f.Holder("other") != 0 {
+			t.Errorf("after the work: work %d, other %d", f.Holder("work"), f.Holder("other"))
 		}
 	})
 }
@@ -63,10 +63,10 @@ func TestKeptLocksEndWithTheLockOfTheWork(t *testing.T) {
 	for name, event := range map[string]func(*testing.T, *fake, *Lock){
 		"maximum time": func(*testing.T, *fake, *Lock) { time.Sleep(time.Minute) },
 		"revoked": func(t *testing.T, f *fake, l *Lock) {
-			f.tell(&raftlockv1.SessionResponse{Response: &raftlockv1.SessionResponse_Update{Update: &raftlockv1.Update{
-				Standing: &raftlockv1.Standing{Seq: l.seq, Token: l.token, State: raftlockv1.Standing_STATE_HELD, Revoked: true}}}})
-			if synctest.Wait(); f.holder("work") == 0 || f.holder("other") == 0 {
-				t.Errorf("before the deadline: work %d, other %d", f.holder("work"), f.holder("other"))
+			f.Tell(&raftlockv1.Update{
+				Standing: &raftlockv1.Standing{Seq: l.seq, Token: l.token, State: raftlockv1.Standing_STATE_HELD, Revoked: true}})
+			if synctest.Wait(); f.Holder("work") == 0 || f.Holder("other") == 0 {
+				t.Errorf("before the deadline: work %d, other %d", f.Holder("work"), f.Holder("other"))
 			}
 			time.Sleep(DefaultTTL)
 		},
@@ -77,12 +77,12 @@ func TestKeptLocksEndWithTheLockOfTheWork(t *testing.T) {
 				work, end := beginWork(t, c, WithHoldAtMost(time.Minute))
 				defer end()
 				granted(t)(c.Lock(t.Context(), "other"))
-				if err := c.Close(); err != nil || f.holder("work") == 0 {
-					t.Fatalf("holder %d: %v", f.holder("work"), err)
+				if err := c.Close(); err != nil || f.Holder("work") == 0 {
+					t.Fatalf("holder %d: %v", f.Holder("work"), err)
 				}
 				event(t, f, work)
-				if synctest.Wait(); f.holder("work") != 0 || f.holder("other") != 0 || !log.has("WARN", name) {
-					t.Errorf("holders: work %d, other %d\n%s", f.holder("work"), f.holder("other"), log)
+				if synctest.Wait(); f.Holder("work") != 0 || f.Holder("other") != 0 || !log.has("WARN", name) {
+					t.Errorf("holders: work %d, other %d\n%s", f.Holder("work"), f.Holder("other"), log)
 				}
 			})
 		})
@@ -123,7 +123,7 @@ func TestCloseWaitsForTheUnlockOfEachHandle(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		f.strangerTakes("busy")
+		f.OtherTakes("busy")
 		waited, took := make(chan error, 1), make(chan time.Duration, 2)
 		go func() { waited <- errorOf(s.Lock(ctx, "busy")) }()
 		synctest.Wait()
@@ -143,12 +143,12 @@ func TestCloseWaitsForTheUnlockOfEachHandle(t *testing.T) {
 			{discarded.Discard, "b", true},
 			{func() { _ = several.Unlock(ctx) }, "d", true},
 		} {
-			if time.Sleep(time.Second); f.holder(step.name) == 0 || several.Valid() || inner.Context().Err() == nil {
-				t.Errorf("before the unlock of %s: holder %d, valid %v", step.name, f.holder(step.name), several.Valid())
+			if time.Sleep(time.Second); f.Holder(step.name) == 0 || several.Valid() || inner.Context().Err() == nil {
+				t.Errorf("before the unlock of %s: holder %d, valid %v", step.name, f.Holder(step.name), several.Valid())
 			}
 			step.unlock()
-			if synctest.Wait(); (f.holder(step.name) == 0) != step.frees {
-				t.Errorf("after the unlock of %s: holder %d", step.name, f.holder(step.name))
+			if synctest.Wait(); (f.Holder(step.name) == 0) != step.frees {
+				t.Errorf("after the unlock of %s: holder %d", step.name, f.Holder(step.name))
 			}
 		}
 		if first, second := <-took, <-took; first != 4*time.Second || second != first {
@@ -161,8 +161,8 @@ func TestCloseFreesAHandleAfterTheGrace(t *testing.T) {
 	forEachClose(t, func(t *testing.T, f *fake, s *Session, closeAll func() time.Duration) {
 		mustLock(t, s, "a")
 		mustLock(t, s, "b")
-		if took := closeAll(); took != DefaultGrace || f.holder("a") != 0 || f.holder("b") != 0 || closeAll() != 0 {
-			t.Errorf("Close took %v; holders %d and %d", took, f.holder("a"), f.holder("b"))
+		if took := closeAll(); took != DefaultGrace || f.Holder("a") != 0 || f.Holder("b") != 0 || closeAll() != 0 {
+			t.Errorf("Close took %v; holders %d and %d", took, f.Holder("a"), f.Holder("b"))
 		}
 	})
 }
@@ -187,7 +187,7 @@ func TestOneGraceCoversWorkAndHandles(t *testing.T) {
 			end()
 		})
 		began := time.Now()
-		if err := c.Close(); err != nil || time.Since(began) != DefaultGrace || a.current.Load().holder("other") != 0 ||
+		if err := c.Close(); err != nil || time.Since(began) != DefaultGrace || a.current.Load().Holder("other") != 0 ||
 			!log.has("WARN", "not released within the grace") {
 			t.Errorf("Close took %v: %v\n%s", time.Since(began), err, log)
 		}
@@ -202,11 +202,11 @@ func TestHandleKeepsItsGraceIfCloseCannotWait(t *testing.T) {
 		if err := s.Close(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Error(err)
 		}
-		if time.Sleep(DefaultGrace - time.Second - time.Millisecond); f.holder("a") == 0 {
+		if time.Sleep(DefaultGrace - time.Second - time.Millisecond); f.Holder("a") == 0 {
 			t.Error("free during the grace")
 		}
 		time.Sleep(time.Millisecond)
-		if synctest.Wait(); f.holder("a") != 0 {
+		if synctest.Wait(); f.Holder("a") != 0 {
 			t.Error("held after the grace")
 		}
 	})
@@ -219,8 +219,8 @@ func TestCloseNowWaitsForNothing(t *testing.T) {
 		defer end()
 		granted(t)(c.Lock(t.Context(), "other"))
 		began := time.Now()
-		if err := c.closeNow(); err != nil || time.Since(began) > 0 || f.holder("work") != 0 || f.holder("other") != 0 {
-			t.Errorf("%v after %v; holders: work %d, other %d", err, time.Since(began), f.holder("work"), f.holder("other"))
+		if err := c.closeNow(); err != nil || time.Since(began) > 0 || f.Holder("work") != 0 || f.Holder("other") != 0 {
+			t.Errorf("%v after %v; holders: work %d, other %d", err, time.Since(began), f.Holder("work"), f.Holder("other"))
 		}
 	})
 }

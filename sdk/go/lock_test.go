@@ -21,18 +21,18 @@ func bubble(t *testing.T, story func(t *testing.T, f *fake, s *Session)) {
 		f := newFake(t)
 		s := f.session()
 		story(t, f, s)
-		f.with(func() {
-			if f.deaf || f.shy {
-				f.stream.breakOff() // what the agent did not get is sent again
+		f.With(func() {
+			if f.Deaf || f.Shy {
+				f.Stream.Break() // what the agent did not get is sent again
 			}
-			f.away, f.deaf, f.shy = false, false, false
+			f.Away, f.Deaf, f.Shy = false, false, false
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if err := s.close(ctx, new(managed.Group), 0); err != nil { // without a grace
 			t.Errorf("close: %v", err)
 		}
-		if left := f.leftovers(); left != nil {
+		if left := f.Leftovers(); left != nil {
 			t.Errorf("left in the cluster: %v", left)
 		}
 	})
@@ -92,8 +92,8 @@ func TestLockAndUnlock(t *testing.T) {
 		if l.Context().Err() != nil || l.Context().Value(key{}) != "value" {
 			t.Error("the lock's context is the request's")
 		}
-		f.with(func() {
-			a := f.log[len(f.log)-1].GetAcquire()
+		f.With(func() {
+			a := f.Log[len(f.Log)-1].GetAcquire()
 			if a.GetPriority() != 7 || a.GetMetadata()["k"] != "v" {
 				t.Errorf("asked for %v", a)
 			}
@@ -101,7 +101,7 @@ func TestLockAndUnlock(t *testing.T) {
 		if err := l.Unlock(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if f.holder("a") != 0 {
+		if f.Holder("a") != 0 {
 			t.Error("unlock returned before it was applied")
 		}
 		if _, err := l.Token(); !errors.Is(err, ErrReleased) || l.Valid() {
@@ -118,13 +118,13 @@ func TestLockAndUnlock(t *testing.T) {
 
 func TestTryLock(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.strangerTakes("a")
+		f.OtherTakes("a")
 		_, err := s.TryLock(t.Context(), "a")
 		var e *Error
 		if !errors.Is(err, ErrHeld) || !errors.As(err, &e) || e.Applied != AppliedNo {
 			t.Errorf("held: %v", err)
 		}
-		f.strangerLeaves("a")
+		f.OtherLeaves("a")
 		if l, err := s.TryLock(t.Context(), "a"); err != nil || !l.Valid() {
 			t.Errorf("free: %v", err)
 		}
@@ -133,8 +133,8 @@ func TestTryLock(t *testing.T) {
 
 func TestLockWaitsForItsTurn(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.strangerTakes("a")
-		time.AfterFunc(time.Minute, func() { f.strangerLeaves("a") })
+		f.OtherTakes("a")
+		time.AfterFunc(time.Minute, func() { f.OtherLeaves("a") })
 		start := time.Now()
 		mustLock(t, s, "a")
 		if waited := time.Since(start); waited != time.Minute {
@@ -163,7 +163,7 @@ func TestGoroutinesContendLikeStrangers(t *testing.T) {
 
 func TestBadRequestsAreRefusedHere(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		before := len(f.sent())
+		before := len(f.Sent())
 		big := WithMetadata(map[string]string{"k": strings.Repeat("x", metadataBytesMax)})
 		for name, try := range map[string]func() error{
 			"empty name": func() error { _, err := s.Lock(t.Context(), ""); return err },
@@ -181,7 +181,7 @@ func TestBadRequestsAreRefusedHere(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
-		if after := len(f.sent()); after != before {
+		if after := len(f.Sent()); after != before {
 			t.Errorf("%d requests sent", after-before)
 		}
 	})
@@ -203,14 +203,14 @@ func TestRefusedAcquire(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, f *fake, s *Session) {
-				f.with(func() { f.refuse["acquire"] = c.answer })
+				f.With(func() { f.NextAnswer["acquire"] = c.answer })
 				_, err := s.Lock(t.Context(), "a")
 				var e *Error
 				if !errors.Is(err, c.want) || !errors.As(err, &e) || e.Applied != c.applied {
 					t.Errorf("%v", err)
 				}
 				synctest.Wait()
-				if got := slices.Contains(f.sent(), "cancel"); got != c.undone {
+				if got := slices.Contains(f.Sent(), "cancel"); got != c.undone {
 					t.Errorf("cancel sent: %v", got)
 				}
 			})
@@ -220,7 +220,7 @@ func TestRefusedAcquire(t *testing.T) {
 
 func TestLockContextEndsInTheQueue(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.strangerTakes("a")
+		f.OtherTakes("a")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		start := time.Now()
@@ -233,7 +233,7 @@ func TestLockContextEndsInTheQueue(t *testing.T) {
 			t.Errorf("%q, want %q", err, want)
 		}
 		synctest.Wait()
-		if left := f.leftovers(); left != nil {
+		if left := f.Leftovers(); left != nil {
 			t.Errorf("still there: %v", left)
 		}
 	})
@@ -241,7 +241,7 @@ func TestLockContextEndsInTheQueue(t *testing.T) {
 
 func TestCancelIsKeptUntilConfirmed(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() { f.deaf = true })
+		f.With(func() { f.Deaf = true })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		// The agent does not answer the acquire at all, so it does not answer the cancel
@@ -250,26 +250,26 @@ func TestCancelIsKeptUntilConfirmed(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 		for range 3 {
-			f.breakStream()
+			f.BreakStream()
 			time.Sleep(2 * time.Second)
 		}
-		f.with(func() { f.deaf = false })
-		f.breakStream()
+		f.With(func() { f.Deaf = false })
+		f.BreakStream()
 		time.Sleep(2 * time.Second)
-		f.with(func() {
-			r := f.seqs[2]
-			if r.standing == nil || r.standing.State != raftlockv1.Standing_STATE_GONE || !r.delivered {
-				t.Errorf("the acquire's sequence is %v", r.standing)
+		f.With(func() {
+			r := f.Requests[2]
+			if r.Standing == nil || r.Standing.State != raftlockv1.Standing_STATE_GONE || !r.Delivered {
+				t.Errorf("the acquire's sequence is %v", r.Standing)
 			}
-			if last := f.log[len(f.log)-1]; last.AckMark < 2 {
+			if last := f.Log[len(f.Log)-1]; last.AckMark < 2 {
 				t.Errorf("acknowledged up to %d", last.AckMark)
 			}
 		})
-		kinds := f.sent()
+		kinds := f.Sent()
 		// After the cancel was confirmed, it must not be sent again.
-		f.breakStream()
+		f.BreakStream()
 		time.Sleep(2 * time.Second)
-		if again := f.sent()[len(kinds):]; slices.Contains(again, "cancel") {
+		if again := f.Sent()[len(kinds):]; slices.Contains(again, "cancel") {
 			t.Errorf("sent again: %v", again)
 		}
 	})
@@ -278,19 +278,19 @@ func TestCancelIsKeptUntilConfirmed(t *testing.T) {
 func TestCancelRacesWithGrant(t *testing.T) {
 	for delay := -2; delay <= 2; delay++ {
 		bubble(t, func(t *testing.T, f *fake, s *Session) {
-			f.strangerTakes("a")
+			f.OtherTakes("a")
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			time.AfterFunc(time.Second+time.Duration(delay), func() { f.strangerLeaves("a") })
+			time.AfterFunc(time.Second+time.Duration(delay), func() { f.OtherLeaves("a") })
 			l, err := s.Lock(ctx, "a")
 			synctest.Wait()
 			switch {
-			case err == nil && (!l.Valid() || f.holder("a") == 0):
+			case err == nil && (!l.Valid() || f.Holder("a") == 0):
 				t.Error("granted and gone")
 			case err != nil && !errors.Is(err, context.DeadlineExceeded):
 				t.Error(err)
-			case err != nil && f.leftovers() != nil:
-				t.Errorf("%v leaked", f.leftovers())
+			case err != nil && f.Leftovers() != nil:
+				t.Errorf("%v leaked", f.Leftovers())
 			}
 		})
 	}
@@ -298,20 +298,20 @@ func TestCancelRacesWithGrant(t *testing.T) {
 
 func TestGrantAfterCancelIsGivenBack(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() { f.deaf = true })
+		f.With(func() { f.Deaf = true })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := s.Lock(ctx, "a"); err == nil {
 			t.Fatal("granted")
 		}
 		// The agent has handled the acquire after all, but the cancel was lost.
-		f.with(func() {
-			f.deaf = false
-			f.acquire(f.stream, f.seqs[2].body.GetAcquire())
+		f.With(func() {
+			f.Deaf = false
+			f.Handle(f.Stream, f.Requests[2].Body)
 		})
-		f.breakStream()
+		f.BreakStream()
 		time.Sleep(2 * time.Second)
-		if left := f.leftovers(); left != nil {
+		if left := f.Leftovers(); left != nil {
 			t.Errorf("%v leaked", left)
 		}
 	})
@@ -323,12 +323,12 @@ func TestStrayGrantIsGivenBack(t *testing.T) {
 		if err := l.Unlock(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		f.with(func() {
-			f.grant(f.lock("a"), 2)
-			f.update(f.stream, 2)
+		f.With(func() {
+			f.Grant(f.Requests[2])
+			f.Requests[2].Update()
 		})
 		synctest.Wait()
-		if left := f.leftovers(); left != nil {
+		if left := f.Leftovers(); left != nil {
 			t.Errorf("%v leaked", left)
 		}
 	})
@@ -339,7 +339,7 @@ func TestUnlockOnCancelledContext(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		l := mustLock(t, s, "a")
 		cancel()
-		if err := l.Unlock(ctx); err != nil || f.holder("a") != 0 {
+		if err := l.Unlock(ctx); err != nil || f.Holder("a") != 0 {
 			t.Errorf("unlock: %v", err)
 		}
 	})
@@ -350,7 +350,7 @@ func TestUnlockIsBoundedAndGoesOn(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		l := mustLock(t, s, "a")
-		f.with(func() { f.deaf = true })
+		f.With(func() { f.Deaf = true })
 		start := time.Now()
 		err := l.Unlock(ctx)
 		var e *Error
@@ -360,9 +360,9 @@ func TestUnlockIsBoundedAndGoesOn(t *testing.T) {
 		if l.Valid() {
 			t.Error("valid after unlock")
 		}
-		f.with(func() { f.deaf = false })
-		f.breakStream()
-		if err := l.Unlock(t.Context()); err != nil || f.holder("a") != 0 {
+		f.With(func() { f.Deaf = false })
+		f.BreakStream()
+		if err := l.Unlock(t.Context()); err != nil || f.Holder("a") != 0 {
 			t.Errorf("the second: %v", err)
 		}
 	})
@@ -371,14 +371,14 @@ func TestUnlockIsBoundedAndGoesOn(t *testing.T) {
 func TestReleaseRefusedIsKept(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		l := mustLock(t, s, "a")
-		f.with(func() {
-			f.refuse["release"] = &raftlockv1.Answer{Reason: raftlockv1.Reason_REASON_NO_QUORUM, Unknown: true}
+		f.With(func() {
+			f.NextAnswer["release"] = &raftlockv1.Answer{Reason: raftlockv1.Reason_REASON_NO_QUORUM, Unknown: true}
 		})
 		if err := l.Unlock(t.Context()); !errors.Is(err, ErrNoQuorum) {
 			t.Errorf("unlock: %v", err)
 		}
 		synctest.Wait()
-		if left := f.leftovers(); left != nil {
+		if left := f.Leftovers(); left != nil {
 			t.Errorf("%v leaked", left)
 		}
 	})
@@ -389,7 +389,7 @@ func TestUnlockOfWhatWasTakenAway(t *testing.T) {
 		t.Run(reason.String(), func(t *testing.T) {
 			bubble(t, func(t *testing.T, f *fake, s *Session) {
 				l := mustLock(t, s, "a")
-				f.with(func() { f.leave(2, reason) }) // without telling the client
+				f.With(func() { f.Leave(2, reason) }) // without telling the client
 				if err := l.Unlock(t.Context()); !errors.Is(err, ErrLost) {
 					t.Errorf("unlock: %v", err)
 				}
@@ -400,8 +400,8 @@ func TestUnlockOfWhatWasTakenAway(t *testing.T) {
 
 func TestRequestsAreBounded(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() { f.away = true })
-		f.breakStream()
+		f.With(func() { f.Away = true })
+		f.BreakStream()
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
@@ -432,9 +432,9 @@ func TestRequestsAreBounded(t *testing.T) {
 
 func TestRequestsWaitForTheStream(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() { f.away = true })
-		f.breakStream()
-		time.AfterFunc(3*time.Second, func() { f.with(func() { f.away = false }) })
+		f.With(func() { f.Away = true })
+		f.BreakStream()
+		time.AfterFunc(3*time.Second, func() { f.With(func() { f.Away = false }) })
 		mustLock(t, s, "a")
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,44 +12,16 @@ import (
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// doorman is an agent as processes see it that join a session. It answers joins and notes
-// what the processes send. If they send anything else, it fails the test.
+// doorman is an agent with a session that another process has opened.
 type doorman struct {
-	t    testing.TB
-	host *host
+	*fake
 	pass Pass
-
-	mu      sync.Mutex
-	streams []*doorStream
-	answers []raftlockv1.Reason // the next answers; after them always OK
-	away    bool
-	silent  bool
-	ttl     time.Duration
-	joins   int
-	beats   []time.Duration
-}
-
-type doorStream struct {
-	door   *doorman
-	joined bool
-	say    chan *raftlockv1.SessionResponse
-	once   sync.Once
-	closed chan struct{}
 }
 
 func newDoorman(t testing.TB) *doorman {
-	return &doorman{t: t, host: newHost(), pass: somePass(), ttl: 9 * time.Second}
-}
-
-func (d *doorman) dial(context.Context) (Stream, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.away {
-		return nil, errors.New("nobody listens")
-	}
-	st := &doorStream{door: d, say: make(chan *raftlockv1.SessionResponse, 16), closed: make(chan struct{})}
-	d.streams = append(d.streams, st)
-	return st, nil
+	d := &doorman{newFake(t), somePass()}
+	d.ID, d.Secret, d.TTL = d.pass.id[:], d.pass.secret[:], 9*time.Second
+	return d
 }
 
 func (d *doorman) client() *Client {
@@ -62,73 +33,18 @@ func (d *doorman) client() *Client {
 	return c
 }
 
-func (d *doorman) with(do func()) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	do()
-}
+func (d *doorman) joins() int { return len(d.Events()) } // nothing else happens here
 
-func (st *doorStream) Send(m *raftlockv1.SessionRequest) error {
-	select {
-	case <-st.closed:
-		return errCut
-	default:
-	}
-	d := st.door
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	switch r := m.Request.(type) {
-	case *raftlockv1.SessionRequest_Join:
-		if st.joined || !bytes.Equal(r.Join.Session, d.pass.id[:]) || !bytes.Equal(r.Join.Secret, d.pass.secret[:]) {
-			d.t.Errorf("contract: join %v", r.Join)
+// beats returns the times of the heartbeats in the log.
+func (d *doorman) beats() (at []time.Duration) {
+	d.With(func() {
+		for _, m := range d.Log {
+			if b := m.GetBeat(); b != nil {
+				at = append(at, toDuration(b.ClockNanos))
+			}
 		}
-		st.joined = true
-		d.joins++
-		d.now(r.Join.ClockNanos)
-		d.answer(st)
-	case *raftlockv1.SessionRequest_Beat:
-		d.now(r.Beat.ClockNanos)
-		d.beats = append(d.beats, d.host.now())
-	default:
-		d.t.Errorf("contract: a member sent %v", m)
-	}
-	return nil
-}
-
-func (d *doorman) now(nanos uint64) {
-	if toDuration(nanos) != d.host.now() {
-		d.t.Errorf("contract: a reading of %v at %v", toDuration(nanos), d.host.now())
-	}
-}
-
-func (d *doorman) answer(st *doorStream) {
-	if d.silent {
-		return
-	}
-	a := &raftlockv1.Attached{Reason: ok, TtlNanos: uint64(d.ttl), ClockNanos: uint64(d.host.now())}
-	if len(d.answers) > 0 {
-		a.Reason, d.answers = d.answers[0], d.answers[1:]
-	}
-	st.say <- &raftlockv1.SessionResponse{Response: &raftlockv1.SessionResponse_Attached{Attached: a}}
-}
-
-func (st *doorStream) Recv() (*raftlockv1.SessionResponse, error) {
-	select {
-	case m := <-st.say:
-		return m, nil
-	case <-st.closed:
-		return nil, errCut
-	}
-}
-
-func (st *doorStream) Close() error {
-	st.once.Do(func() { close(st.closed) })
-	return nil
-}
-
-func (d *doorman) last() (st *doorStream) {
-	d.with(func() { st = d.streams[len(d.streams)-1] })
-	return st
+	})
+	return at
 }
 
 func TestMemberBeats(t *testing.T) {
@@ -142,18 +58,18 @@ func TestMemberBeats(t *testing.T) {
 		time.Sleep(3500 * time.Millisecond)
 		// The session's opener has changed the TTL. The agent reports that with another
 		// Attached.
-		d.with(func() { d.ttl = 900 * time.Millisecond; d.answer(d.streams[0]) })
+		d.With(func() { d.TTL = 900 * time.Millisecond; d.Attached(d.Stream, 0, ok) })
 		time.Sleep(299 * time.Millisecond)
 		m.Close()
 		var want []time.Duration
 		for _, at := range []time.Duration{1000, 2000, 3000, 3500, 3600, 3700} {
 			want = append(want, start+at*time.Millisecond)
 		}
-		if !slices.Equal(d.beats, want) {
-			t.Errorf("beats at %v, want %v", d.beats, want)
+		if !slices.Equal(d.beats(), want) {
+			t.Errorf("beats at %v, want %v", d.beats(), want)
 		}
-		if d.joins != 1 {
-			t.Errorf("%d joins", d.joins)
+		if d.joins() != 1 {
+			t.Errorf("%d joins", d.joins())
 		}
 	})
 }
@@ -166,13 +82,12 @@ func TestMemberJoinsAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 3 {
-			var beats int
-			d.with(func() { d.away = true })
-			_ = d.last().Close()
+			d.With(func() { d.Away = true })
+			d.BreakStream()
 			time.Sleep(20 * time.Second)
-			d.with(func() { d.away = false; d.beats = nil })
+			d.With(func() { d.Away = false; d.Log = nil })
 			time.Sleep(3 * time.Second)
-			if d.with(func() { beats = len(d.beats) }); beats < 2 {
+			if beats := len(d.beats()); beats < 2 {
 				t.Errorf("%d beats after a join", beats)
 			}
 		}
@@ -182,8 +97,8 @@ func TestMemberJoinsAgain(t *testing.T) {
 		default:
 		}
 		m.Close()
-		if d.joins != 4 {
-			t.Errorf("%d joins", d.joins)
+		if d.joins() != 4 {
+			t.Errorf("%d joins", d.joins())
 		}
 	})
 }
@@ -207,7 +122,7 @@ func TestAnswersToJoin(t *testing.T) {
 		t.Run(c.reason.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := newDoorman(t)
-				d.answers = []raftlockv1.Reason{c.reason}
+				d.JoinAnswers = []raftlockv1.Reason{c.reason}
 				m, err := d.client().Join(t.Context(), d.pass)
 				if !errors.Is(err, c.want) {
 					t.Fatalf("%v", err)
@@ -218,8 +133,8 @@ func TestAnswersToJoin(t *testing.T) {
 						t.Errorf("closed: %v", m.Err())
 					}
 				}
-				for _, st := range d.streams {
-					<-st.closed // no stream is left open
+				for _, st := range d.Streams {
+					<-st.Closed // no stream is left open
 				}
 			})
 		})
@@ -229,7 +144,7 @@ func TestAnswersToJoin(t *testing.T) {
 func TestJoinOfAnUnknownSessionEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDoorman(t)
-		d.answers = slices.Repeat([]raftlockv1.Reason{raftlockv1.Reason_REASON_NOT_FOUND}, 1000)
+		d.JoinAnswers = slices.Repeat([]raftlockv1.Reason{raftlockv1.Reason_REASON_NOT_FOUND}, 1000)
 		start := time.Now()
 		_, err := d.client().Join(t.Context(), d.pass)
 		if !errors.Is(err, ErrNotFound) {
@@ -255,9 +170,11 @@ func TestMemberOutlivesAnAgentThatForgot(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer m.Close()
-				d.with(func() { d.answers = slices.Repeat([]raftlockv1.Reason{raftlockv1.Reason_REASON_NOT_FOUND}, c.refusal) })
-				_ = d.last().Close()
-				time.Sleep(2*d.ttl + 2*time.Second)
+				d.With(func() {
+					d.JoinAnswers = slices.Repeat([]raftlockv1.Reason{raftlockv1.Reason_REASON_NOT_FOUND}, c.refusal)
+				})
+				d.BreakStream()
+				time.Sleep(2*d.TTL + 2*time.Second)
 				if err := m.Err(); (err != nil) != c.over || c.over && (!errors.Is(err, ErrSessionEnded) || !errors.Is(err, ErrNotFound)) {
 					t.Errorf("%v", err)
 				}
@@ -284,8 +201,7 @@ func TestMemberHearsOfTheEnd(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				d.last().say <- &raftlockv1.SessionResponse{Response: &raftlockv1.SessionResponse_Ended{
-					Ended: &raftlockv1.Ended{Reason: c.reason}}}
+				d.Tell(&raftlockv1.Ended{Reason: c.reason})
 				<-m.Done()
 				err = m.Err()
 				for _, is := range c.is {
@@ -298,8 +214,8 @@ func TestMemberHearsOfTheEnd(t *testing.T) {
 				}
 				m.Close()
 				m.Close()
-				if m.Err() != err || d.joins != 1 {
-					t.Errorf("closed: %v, %d joins", m.Err(), d.joins)
+				if m.Err() != err || d.joins() != 1 {
+					t.Errorf("closed: %v, %d joins", m.Err(), d.joins())
 				}
 			})
 		})
@@ -320,10 +236,10 @@ func TestMemberLeavesNothingEnded(t *testing.T) {
 		default:
 			t.Error("not done")
 		}
-		<-d.last().closed
+		<-d.Stream.Closed
 		time.Sleep(time.Minute)
-		if d.joins != 1 || len(d.streams) != 1 {
-			t.Errorf("%d joins over %d streams", d.joins, len(d.streams))
+		if d.joins() != 1 || len(d.Streams) != 1 {
+			t.Errorf("%d joins over %d streams", d.joins(), len(d.Streams))
 		}
 	})
 }
@@ -335,12 +251,12 @@ func TestJoinGivesUpWithItsContext(t *testing.T) {
 		want    error
 		applied Applied
 	}{
-		{"nobody there", func(d *doorman) { d.away = true }, context.DeadlineExceeded, AppliedNo},
-		{"no answer", func(d *doorman) { d.silent = true }, ErrCancelled, AppliedUnknown},
+		{"nobody there", func(d *doorman) { d.Away = true }, context.DeadlineExceeded, AppliedNo},
+		{"no answer", func(d *doorman) { d.Shy = true }, ErrCancelled, AppliedUnknown},
 		{"no quorum", func(d *doorman) {
-			d.silent = true
+			d.Shy = true
 			time.AfterFunc(time.Second, func() {
-				d.last().say <- &raftlockv1.SessionResponse{Response: &raftlockv1.SessionResponse_Reach{Reach: &raftlockv1.Reach{Reason: noQuorum}}}
+				d.Tell(&raftlockv1.Reach{Reason: noQuorum})
 			})
 		}, ErrNoQuorum, AppliedUnknown},
 	} {
@@ -391,7 +307,7 @@ func TestSessionsPass(t *testing.T) {
 		f := newFake(t)
 		s := f.session()
 		p := s.Pass()
-		if !bytes.Equal(p.id[:], f.id) || !bytes.Equal(p.secret[:], f.secret) {
+		if !bytes.Equal(p.id[:], f.ID) || !bytes.Equal(p.secret[:], f.Secret) {
 			t.Errorf("%v", p)
 		}
 		_ = s.Close(t.Context())

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 )
 
 func errorOf[T any](_ T, err error) error { return err }
@@ -44,7 +45,7 @@ func TestBadArgumentsOfASession(t *testing.T) {
 			"SetTTL: the TTL must be 200ms to 24h, got 25h0m0s":                                              s.SetTTL(ctx, 25*time.Hour),
 		})
 		synctest.Wait()
-		if sent := f.sent(); len(sent) != 1 {
+		if sent := f.Sent(); len(sent) != 1 {
 			t.Errorf("sent %v", sent)
 		}
 	})
@@ -52,7 +53,7 @@ func TestBadArgumentsOfASession(t *testing.T) {
 
 // No agent listens, so a call that tried to send anything would fail in another way.
 func TestBadArgumentsOfAClient(t *testing.T) {
-	c, err := NewClient(WithSocket(socketPath(t)), WithLogger(nil), WithRand(nil))
+	c, err := NewClient(WithSocket(fakeagent.Socket(t)), WithLogger(nil), WithRand(nil))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,10 +93,10 @@ func TestBadArgumentsOfAClient(t *testing.T) {
 
 func TestLossSaysWhy(t *testing.T) {
 	revoke := func(f *fake, l *Lock) {
-		f.with(func() {
-			st := f.seqs[l.seq].standing
+		f.With(func() {
+			st := f.Requests[l.seq].Standing
 			st.Revoked, st.By, st.Why = true, "uid:0@ops", "stuck"
-			f.update(f.stream, l.seq)
+			f.Requests[l.seq].Update()
 		})
 	}
 	for name, c := range map[string]struct {
@@ -105,19 +106,18 @@ func TestLossSaysWhy(t *testing.T) {
 		"revoked, and its deadline passes": {revoke, `revoked by "uid:0@ops": "stuck"`},
 		"revoked, and the agent ends it": {func(f *fake, l *Lock) {
 			revoke(f, l)
-			f.with(func() {
-				f.leave(l.seq, raftlockv1.Reason_REASON_REVOKED)
-				f.update(f.stream, l.seq)
+			f.With(func() {
+				f.Lose(l.seq, raftlockv1.Reason_REASON_REVOKED)
 			})
 		}, `revoked by "uid:0@ops": "stuck"`},
 		"paused": {func(f *fake, _ *Lock) { f.host.jump(time.Minute) }, "its deadline passed while this process was paused for at least "},
 		"no agent": {func(f *fake, _ *Lock) {
-			f.with(func() { f.away = true })
-			f.breakStream()
+			f.With(func() { f.Away = true })
+			f.BreakStream()
 		}, "its deadline passed without a connection to the agent"},
 		"no quorum": {func(f *fake, _ *Lock) {
-			f.with(func() { f.silent = true })
-			f.tell(&raftlockv1.SessionResponse{Response: &raftlockv1.SessionResponse_Reach{Reach: &raftlockv1.Reach{Reason: raftlockv1.Reason_REASON_NO_QUORUM}}})
+			f.With(func() { f.Silent = true })
+			f.Tell(&raftlockv1.Reach{Reason: raftlockv1.Reason_REASON_NO_QUORUM})
 		}, "its deadline passed while the agent could reach no quorum"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -132,7 +132,7 @@ func TestLossSaysWhy(t *testing.T) {
 						t.Errorf("got %v, want %q", err, c.want)
 					}
 				}
-				f.with(func() { f.away = false })
+				f.With(func() { f.Away = false })
 				time.Sleep(time.Second)
 			})
 		})

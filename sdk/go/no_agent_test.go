@@ -21,11 +21,11 @@ import (
 func TestUnlockAndCloseEndWithTheLease(t *testing.T) {
 	for name, lose := range map[string]func(f *fake){
 		"no agent": func(f *fake) {
-			f.with(func() { f.away = true })
-			f.breakStream()
+			f.With(func() { f.Away = true })
+			f.BreakStream()
 		},
 		"no quorum": func(f *fake) {
-			f.with(func() { f.deaf, f.silent = true, true })
+			f.With(func() { f.Deaf, f.Silent = true, true })
 			f.tellReach(noQuorum)
 		},
 	} {
@@ -54,8 +54,8 @@ func TestUnlockAndCloseEndWithTheLease(t *testing.T) {
 				if now := f.host.now(); now > v+2*time.Second {
 					t.Errorf("close returned %v after the deadline", now-v)
 				}
-				if f.stream != nil {
-					f.stream.breakOff()
+				if f.Stream != nil {
+					f.Stream.Break()
 				}
 			})
 		})
@@ -69,8 +69,8 @@ func TestCloseWaitsForTheLease(t *testing.T) {
 		f := newFake(t)
 		s := f.session()
 		v := mustLock(t, s, "a").Deadline()
-		f.with(func() { f.away = true })
-		f.breakStream()
+		f.With(func() { f.Away = true })
+		f.BreakStream()
 		if err := s.Close(context.Background()); err != nil {
 			t.Error(err)
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -37,7 +38,7 @@ func TestSocketIsLookedFor(t *testing.T) {
 }
 
 func TestAgentThatStartsLaterIsFound(t *testing.T) {
-	host, pod := socketPath(t), socketPath(t)
+	host, pod := fakeagent.Socket(t), fakeagent.Socket(t)
 	c, err := NewClient(func(c *config) { c.searchIn([]string{host, pod}) })
 	if err != nil {
 		t.Fatal(err)
@@ -49,7 +50,7 @@ func TestAgentThatStartsLaterIsFound(t *testing.T) {
 	if _, err := c.Acquire(early, request); err == nil {
 		t.Fatal("a lock was granted without an agent")
 	}
-	serveAgent(t, pod, &clerk{answers: []error{nil}})
+	fakeagent.Serve(t, pod, &clerk{answers: []error{nil}})
 	if _, err := c.Acquire(soon(t), request); err != nil {
 		t.Errorf("a request without a session: %v", err)
 	}
@@ -61,12 +62,12 @@ func TestAgentThatStartsLaterIsFound(t *testing.T) {
 }
 
 func TestClientDoesNotMoveToAnotherAgent(t *testing.T) {
-	host, pod := socketPath(t), socketPath(t)
+	host, pod := fakeagent.Socket(t), fakeagent.Socket(t)
 	var named, beside config
 	named.searchIn([]string{host, pod})
 	WithSocket(host)(&named)
-	stop := serveAgent(t, host, &clerk{})
-	serveAgent(t, pod, &clerk{})
+	stop := fakeagent.Serve(t, host, &clerk{})
+	fakeagent.Serve(t, pod, &clerk{})
 	beside.searchIn([]string{host, pod})
 	stop()
 	_ = os.Remove(host) // unless the listener has

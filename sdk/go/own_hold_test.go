@@ -13,7 +13,7 @@ import (
 
 func TestWaitForItsOwnHoldIsLogged(t *testing.T) {
 	withClient(t, func(t *testing.T, a *fakes, c *Client, log *logBook) {
-		a.current.Load().strangerTakes("theirs")
+		a.current.Load().OtherTakes("theirs")
 		held := granted(t)(c.Lock(t.Context(), "mine"))
 		nested := granted(t)(c.Lock(t.Context(), "nested"))
 		for _, step := range []struct {
@@ -52,13 +52,13 @@ func TestManyWaitersCheckLessOften(t *testing.T) {
 	needs.Slow(t)
 	for waiters, want := range map[int]time.Duration{2: 15 * time.Second, 1000: 15 * time.Second, 3000: 20 * time.Second} {
 		withClient(t, func(t *testing.T, a *fakes, c *Client, log *logBook) {
-			a.current.Load().strangerTakes("hot")
+			a.current.Load().OtherTakes("hot")
 			began := time.Now()
 			for range waiters {
 				go func() { _, _ = c.Lock(t.Context(), "hot") }()
 			}
 			time.Sleep(ownHoldAfter + time.Second)
-			a.current.Load().strangerLeaves("hot")
+			a.current.Load().OtherLeaves("hot")
 			for !log.has("holds itself") && time.Since(began) < time.Minute {
 				time.Sleep(time.Second)
 				synctest.Wait()

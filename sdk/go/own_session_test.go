@@ -87,12 +87,12 @@ func TestClientOpensAnotherSession(t *testing.T) {
 
 func TestClientWaitsOnInAnotherSession(t *testing.T) {
 	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
-		a.current.Load().strangerTakes("a")
+		a.current.Load().OtherTakes("a")
 		got := make(chan error)
 		go func() { _, err := c.Lock(t.Context(), "a"); got <- err }()
 		synctest.Wait()
 		next := a.expire()
-		if err := <-got; err != nil || next.holder("a") == 0 {
+		if err := <-got; err != nil || next.Holder("a") == 0 {
 			t.Errorf("the waiting call: %v", err)
 		}
 	})
@@ -109,7 +109,7 @@ func TestASessionThatExpiresWhileItIsOpenedIsOpenedAgain(t *testing.T) {
 			withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
 				next := newFake(t)
 				next.host = a.host
-				a.current.Load().attach = func(answer *raftlockv1.Attached) {
+				a.current.Load().Attach = func(answer *raftlockv1.Attached) {
 					answer.Reason = reason
 					a.current.Store(next)
 				}
@@ -149,10 +149,10 @@ func TestAWaitAtTheAdminSocketWarnsOnce(t *testing.T) {
 func TestQueuedAfterTheEndOfASession(t *testing.T) {
 	for left, want := range map[time.Duration]bool{time.Millisecond: true, time.Second: false} {
 		withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
-			a.current.Load().strangerTakes("a")
+			a.current.Load().OtherTakes("a")
 			time.AfterFunc(time.Second, func() {
 				next := a.expire()
-				next.with(func() { next.away = true })
+				next.With(func() { next.Away = true })
 			})
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second+left)
 			defer cancel()
@@ -167,10 +167,10 @@ func TestQueuedAfterTheEndOfASession(t *testing.T) {
 func TestClientAsksAgainAfterALateGrant(t *testing.T) {
 	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
 		f := a.current.Load()
-		f.with(func() { f.silent = true })
-		f.strangerTakes("a")
-		time.AfterFunc(DefaultTTL, func() { f.strangerLeaves("a") })
-		time.AfterFunc(DefaultTTL+time.Second, func() { f.with(func() { f.silent = false }) })
+		f.With(func() { f.Silent = true })
+		f.OtherTakes("a")
+		time.AfterFunc(DefaultTTL, func() { f.OtherLeaves("a") })
+		time.AfterFunc(DefaultTTL+time.Second, func() { f.With(func() { f.Silent = false }) })
 		if l, err := c.Lock(t.Context(), "a"); err != nil || !l.Valid() {
 			t.Error(err)
 		}
@@ -180,7 +180,7 @@ func TestClientAsksAgainAfterALateGrant(t *testing.T) {
 func TestClientReportsTheLateGrantOfATry(t *testing.T) {
 	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
 		f := a.current.Load()
-		f.with(func() { f.silent = true })
+		f.With(func() { f.Silent = true })
 		if _, err := c.Lock(t.Context(), "opens the session"); err != nil {
 			t.Fatal(err)
 		}
@@ -204,11 +204,11 @@ func TestClientReportsAMaximumTimeThatEndsAtOnce(t *testing.T) {
 			return now
 		}))
 		defer func() { _ = c.Close() }()
-		f.strangerTakes("a")
+		f.OtherTakes("a")
 		time.AfterFunc(time.Second+time.Millisecond, func() {
 			synctest.Wait()
 			granting.Store(true)
-			f.strangerLeaves("a")
+			f.OtherLeaves("a")
 		})
 		if _, err := c.Lock(t.Context(), "a", WithHoldAtMost(time.Millisecond)); !errors.Is(err, ErrLost) {
 			t.Error(err)
@@ -219,7 +219,7 @@ func TestClientReportsAMaximumTimeThatEndsAtOnce(t *testing.T) {
 func TestThousandsWaitOnInAnotherSession(t *testing.T) {
 	needs.Slow(t)
 	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
-		a.current.Load().strangerTakes("a")
+		a.current.Load().OtherTakes("a")
 		var callers sync.WaitGroup
 		for range unansweredMax + 2 {
 			callers.Go(func() {
@@ -236,10 +236,10 @@ func TestThousandsWaitOnInAnotherSession(t *testing.T) {
 		if _, err := c.Lock(t.Context(), "opens the session"); err != nil {
 			t.Fatal(err)
 		}
-		next.with(func() { next.deaf = true })
+		next.With(func() { next.Deaf = true })
 		time.Sleep(3 * reopenPause)
-		next.with(func() { next.deaf = false })
-		next.breakStream() // all requests are sent again
+		next.With(func() { next.Deaf = false })
+		next.BreakStream() // all requests are sent again
 		callers.Wait()
 	})
 }
@@ -248,7 +248,7 @@ func TestThousandsWaitOnInAnotherSession(t *testing.T) {
 func TestClientOpensOneSession(t *testing.T) {
 	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
 		f := a.current.Load()
-		f.with(func() { f.shy = true })
+		f.With(func() { f.Shy = true })
 		var callers sync.WaitGroup
 		for range 5 {
 			callers.Go(func() {
@@ -264,12 +264,12 @@ func TestClientOpensOneSession(t *testing.T) {
 		if _, err := c.Lock(t.Context(), "a", WithPermits(0)); !errors.Is(err, ErrInvalid) {
 			t.Errorf("a mistake without an agent: %v", err)
 		}
-		f.with(func() { f.shy = false })
-		f.breakStream()
+		f.With(func() { f.Shy = false })
+		f.BreakStream()
 		if _, err := c.TryLock(t.Context(), "a"); err != nil {
 			t.Error(err)
 		}
-		if sent := f.sent(); !slices.Equal(sent, []string{"open", "open", "acquire"}) {
+		if sent := f.Sent(); !slices.Equal(sent, []string{"open", "open", "acquire"}) {
 			t.Errorf("sent %v", sent)
 		}
 	})
@@ -281,7 +281,7 @@ func TestClientOutlivesARefusedSession(t *testing.T) {
 		ErrClock: func(a *raftlockv1.Attached) { a.ClockNanos = 1 },
 	} {
 		withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
-			a.current.Load().attach = refuse
+			a.current.Load().Attach = refuse
 			if _, err := c.Lock(t.Context(), "a"); !errors.Is(err, want) {
 				t.Errorf("got %v, want %v", err, want)
 			}
@@ -310,7 +310,7 @@ func TestClientCloseEndsOnlyItsOwnSession(t *testing.T) {
 		waiting := make(chan error)
 		go func() { _, err := c.Lock(t.Context(), "b"); waiting <- err }()
 		synctest.Wait()
-		if err := errors.Join(c.Close(), c.Close()); err != nil || own.Valid() || !kept.Valid() || a.current.Load().leftovers() != nil {
+		if err := errors.Join(c.Close(), c.Close()); err != nil || own.Valid() || !kept.Valid() || a.current.Load().Leftovers() != nil {
 			t.Errorf("close: %v; valid: its own %v, the other %v", err, own.Valid(), kept.Valid())
 		}
 		_, late := c.TryLock(t.Context(), "c")
@@ -329,9 +329,9 @@ func TestClientCloseWithoutAnAgent(t *testing.T) {
 					t.Fatal(err)
 				}
 				limit = graceMax
-				defer f.breakStream()
+				defer f.BreakStream()
 			}
-			f.with(func() { f.away, f.deaf = true, true })
+			f.With(func() { f.Away, f.Deaf = true, true })
 			waiting := make(chan error)
 			go func() { _, err := c.Lock(t.Context(), "b"); waiting <- err }()
 			synctest.Wait()

@@ -105,7 +105,7 @@ func TestProcessKey(t *testing.T) {
 			st, err := f.dial(ctx)
 			return keyStream{st, keys}, err
 		}))
-		f.breakStream()
+		f.BreakStream()
 		opened, resumed, pass := <-keys, <-keys, s.Pass()
 		if len(opened) < 16 || !bytes.Equal(opened, resumed) {
 			t.Errorf("opened with %q, resumed with %q", opened, resumed)

@@ -10,10 +10,12 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 )
 
 func TestFirstWriteCarriesAPidfd(t *testing.T) {
-	path := socketPath(t)
+	path := fakeagent.Socket(t)
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: path})
 	if err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/internal/plainowner"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 )
 
 // clerk answers requests without a session. For each request it uses the next of its
@@ -80,8 +81,8 @@ func attend(t *testing.T, answers ...error) (*clerk, *Client) {
 
 func attended(t *testing.T, agent raftlockv1.RaftLockServer) *Client {
 	t.Helper()
-	path := socketPath(t)
-	serveAgent(t, path, agent)
+	path := fakeagent.Socket(t)
+	fakeagent.Serve(t, path, agent)
 	client, err := NewClient(WithSocket(path), WithClock(func() time.Duration { return 40 * time.Second }))
 	if err != nil {
 		t.Fatal(err)
@@ -229,7 +230,7 @@ func TestPlainErrors(t *testing.T) {
 		}
 	})
 	t.Run("nobody on the socket: not even sent", func(t *testing.T) {
-		path := socketPath(t)
+		path := fakeagent.Socket(t)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := clientOf(t, path).Acquire(ctx, PlainAcquire{Lock: "a", Owner: "me"})
@@ -243,7 +244,7 @@ func TestPlainErrors(t *testing.T) {
 // The connection broke after the request was sent. The agent is gone, and then ctx ends. The
 // request may have been applied, although nobody can be reached now.
 func TestPlainRequestOverABrokenConnection(t *testing.T) {
-	c := clientOf(t, socketPath(t))
+	c := clientOf(t, fakeagent.Socket(t))
 	ctx, cancel := context.WithCancel(t.Context())
 	err := c.change(ctx, "acquire", safeToRepeat, func(context.Context, raftlockv1.RaftLockClient) error {
 		c.shared.mu.Lock()

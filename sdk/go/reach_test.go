@@ -13,7 +13,7 @@ import (
 )
 
 func (f *fake) tellReach(r raftlockv1.Reason) {
-	f.tell(&raftlockv1.SessionResponse{Response: &raftlockv1.SessionResponse_Reach{Reach: &raftlockv1.Reach{Reason: r}}})
+	f.Tell(&raftlockv1.Reach{Reason: r})
 }
 
 const (
@@ -50,7 +50,7 @@ func TestReachIsNamedWhenPatienceEnds(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					f.with(func() { f.deaf = true })
+					f.With(func() { f.Deaf = true })
 					for _, r := range c.tell {
 						f.tellReach(r)
 					}
@@ -70,8 +70,8 @@ func TestReachIsNamedWhenPatienceEnds(t *testing.T) {
 					if e := new(Error); !errors.As(err, &e) || e.Applied != AppliedUnknown {
 						t.Errorf("%v: applied %q", err, e.Applied)
 					}
-					f.with(func() { f.deaf = false })
-					f.breakStream()
+					f.With(func() { f.Deaf = false })
+					f.BreakStream()
 					_ = s.Close(t.Context())
 				})
 			})
@@ -82,7 +82,7 @@ func TestReachIsNamedWhenPatienceEnds(t *testing.T) {
 func TestReachWhileOpening(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		f.shy = true
+		f.Shy = true
 		time.AfterFunc(time.Second, func() { f.tellReach(noQuorum) })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -97,17 +97,17 @@ func TestReachWhileOpening(t *testing.T) {
 func TestAppliedNoMeansNeverSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		f.away = true
+		f.Away = true
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := NewSession(ctx, WithDialer(f.dial), WithClock(f.host.now))
 		if e := new(Error); !errors.As(err, &e) || e.Applied != AppliedNo {
 			t.Errorf("opening: %v", err)
 		}
-		f.away = false
+		f.Away = false
 		s := f.session()
-		f.with(func() { f.away = true })
-		f.breakStream()
+		f.With(func() { f.Away = true })
+		f.BreakStream()
 		synctest.Wait()
 		ctx, cancel = context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -115,7 +115,7 @@ func TestAppliedNoMeansNeverSent(t *testing.T) {
 		if e := new(Error); !errors.As(err, &e) || e.Applied != AppliedNo {
 			t.Errorf("lock: %v", err)
 		}
-		f.with(func() { f.away = false })
+		f.With(func() { f.Away = false })
 		_ = s.Close(t.Context())
 	})
 }
@@ -128,16 +128,16 @@ func TestReachIsOfThisStreamAndOfUnanswered(t *testing.T) {
 		f := newFake(t)
 		s := f.session()
 		f.tellReach(noQuorum)
-		f.breakStream()
+		f.BreakStream()
 		time.Sleep(time.Second)
-		f.with(func() { f.deaf = true })
+		f.With(func() { f.Deaf = true })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := s.Lock(ctx, "a"); errors.Is(err, ErrNoQuorum) || !errors.Is(err, ErrCancelled) {
 			t.Errorf("of the stream before: %v", err)
 		}
-		f.with(func() { f.deaf = false })
-		f.strangerTakes("b")
+		f.With(func() { f.Deaf = false })
+		f.OtherTakes("b")
 		ctx, cancel = context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		time.AfterFunc(time.Millisecond, func() { f.tellReach(noQuorum) })
@@ -156,8 +156,8 @@ func TestAgentThatIsBackIsNotCalledMissing(t *testing.T) {
 		"without a connection": func(f *fake) {
 			f.tellReach(noQuorum)
 			synctest.Wait()
-			f.with(func() { f.away = true })
-			f.breakStream()
+			f.With(func() { f.Away = true })
+			f.BreakStream()
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -173,10 +173,10 @@ func TestAgentThatIsBackIsNotCalledMissing(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			f.with(func() { f.away = true })
-			f.breakStream()
+			f.With(func() { f.Away = true })
+			f.BreakStream()
 			time.Sleep(time.Second)
-			f.with(func() { f.away, f.shy, f.silent = false, true, true })
+			f.With(func() { f.Away, f.Shy, f.Silent = false, true, true })
 			time.Sleep(time.Second)
 			next(f)
 
@@ -187,7 +187,7 @@ func TestAgentThatIsBackIsNotCalledMissing(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			_, err = s.Lock(ctx, "b")
-			if !errors.Is(err, syscall.ENOENT) || strings.Contains(err.Error(), "no connection") != f.away {
+			if !errors.Is(err, syscall.ENOENT) || strings.Contains(err.Error(), "no connection") != f.Away {
 				t.Errorf("after a loss %s, a timeout says %q", want, err)
 			}
 		})

@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -17,12 +15,12 @@ import (
 
 	"go.uber.org/goleak"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 )
 
 // librarian answers reads.
@@ -45,20 +43,8 @@ func (l *librarian) Status(context.Context, *raftlockv1.StatusRequest) (*raftloc
 	return l.status, nil
 }
 
-func (l *librarian) serve(t testing.TB, path string) (stop func()) { return serveAgent(t, path, l) }
-
-// serveAgent listens at path until the test ends or stop is called.
-func serveAgent(t testing.TB, path string, agent raftlockv1.RaftLockServer) (stop func()) {
-	t.Helper()
-	lis, err := net.Listen("unix", path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := grpc.NewServer()
-	raftlockv1.RegisterRaftLockServer(server, agent)
-	go func() { _ = server.Serve(lis) }()
-	t.Cleanup(server.Stop)
-	return server.Stop
+func (l *librarian) serve(t testing.TB, path string) (stop func()) {
+	return fakeagent.Serve(t, path, l)
 }
 
 func clientOf(t testing.TB, path string) *Client {
@@ -70,8 +56,6 @@ func clientOf(t testing.TB, path string) *Client {
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }
-
-func socketPath(t testing.TB) string { return filepath.Join(t.TempDir(), "a.sock") }
 
 func soon(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -88,7 +72,7 @@ var (
 )
 
 func TestGet(t *testing.T) {
-	path := socketPath(t)
+	path := fakeagent.Socket(t)
 	l := &librarian{get: func(_ context.Context, r *raftlockv1.GetRequest) (*raftlockv1.GetResponse, error) {
 		if r.Lock != "a" {
 			return &raftlockv1.GetResponse{Lock: &raftlockv1.LockInfo{}, Stale: r.Stale}, nil
@@ -171,7 +155,7 @@ func TestReadsAsJSON(t *testing.T) {
 }
 
 func TestList(t *testing.T) {
-	path := socketPath(t)
+	path := fakeagent.Socket(t)
 	var asked *raftlockv1.ListRequest
 	l := &librarian{list: func(r *raftlockv1.ListRequest) (*raftlockv1.ListResponse, error) {
 		asked = proto.CloneOf(r)
@@ -198,7 +182,7 @@ func TestList(t *testing.T) {
 }
 
 func TestLocksGoesThroughAllPages(t *testing.T) {
-	path := socketPath(t)
+	path := fakeagent.Socket(t)
 	stuck := errors.New("unset")
 	l := &librarian{list: func(r *raftlockv1.ListRequest) (*raftlockv1.ListResponse, error) {
 		resp := &raftlockv1.ListResponse{}
@@ -295,7 +279,7 @@ func anothers() error {
 
 func TestReadsWithoutAnAgent(t *testing.T) {
 	defer goleak.VerifyNone(t)
-	path := socketPath(t)
+	path := fakeagent.Socket(t)
 	c, err := NewClient(WithSocket(path))
 	if err != nil {
 		t.Fatal(err)
@@ -316,7 +300,7 @@ func TestReadsWithoutAnAgent(t *testing.T) {
 // the connection breaks before the answer, the read is sent again.
 func TestReadsOutliveAgents(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
-	path := socketPath(t)
+	path := fakeagent.Socket(t)
 	asked, leave := make(chan struct{}), make(chan struct{})
 	var silent atomic.Bool
 	l := &librarian{get: func(ctx context.Context, r *raftlockv1.GetRequest) (*raftlockv1.GetResponse, error) {
@@ -366,7 +350,7 @@ func TestReadsOutliveAgents(t *testing.T) {
 
 func TestClosedClientReadsNoMore(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
-	path := socketPath(t)
+	path := fakeagent.Socket(t)
 	asked := make(chan struct{})
 	l := &librarian{get: func(ctx context.Context, _ *raftlockv1.GetRequest) (*raftlockv1.GetResponse, error) {
 		close(asked)
@@ -406,7 +390,7 @@ func TestReadsNeedASocket(t *testing.T) {
 }
 
 func TestReadRefused(t *testing.T) {
-	path := socketPath(t)
+	path := fakeagent.Socket(t)
 	var reason atomic.Value
 	l := &librarian{get: func(context.Context, *raftlockv1.GetRequest) (*raftlockv1.GetResponse, error) {
 		return nil, reason.Load().(error)
@@ -428,7 +412,7 @@ func TestReadRefused(t *testing.T) {
 }
 
 func TestGetKinds(t *testing.T) {
-	path := socketPath(t)
+	path := fakeagent.Socket(t)
 	var lock *raftlockv1.LockInfo
 	l := &librarian{get: func(_ context.Context, r *raftlockv1.GetRequest) (*raftlockv1.GetResponse, error) {
 		if !r.People {

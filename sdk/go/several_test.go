@@ -24,7 +24,7 @@ func TestLockAll(t *testing.T) {
 		if err := locks.Unlock(t.Context()); err != nil || locks.Valid() {
 			t.Errorf("unlock: %v", err)
 		}
-		if left := f.leftovers(); left != nil {
+		if left := f.Leftovers(); left != nil {
 			t.Errorf("left: %v", left)
 		}
 		if locks, err := s.LockAll(t.Context(), nil); err != nil || len(locks) != 0 || !locks.Valid() || locks.Unlock(t.Context()) != nil {
@@ -35,7 +35,7 @@ func TestLockAll(t *testing.T) {
 
 // stopAnsweringTries makes the agent deaf when it gets the first try, and so after the first lock of a LockAll.
 func (f *fake) stopAnsweringTries() {
-	f.with(func() { f.onRequest = func(m *message) { f.deaf = f.deaf || m.GetAcquire().GetTry() } })
+	f.With(func() { f.OnRequest = func(m *message) { f.Deaf = f.Deaf || m.GetAcquire().GetTry() } })
 }
 
 func TestLockAllTriesTogether(t *testing.T) {
@@ -47,7 +47,7 @@ func TestLockAllTriesTogether(t *testing.T) {
 			t.Errorf("without answers: %v", err)
 		}
 		synctest.Wait()
-		sent := strings.Join(f.sent(), " ")
+		sent := strings.Join(f.Sent(), " ")
 		if strings.Count(sent, "acquire") != 1+triesMax || strings.Count(sent, "cancel") != 1+triesMax {
 			t.Errorf("want %d acquires and their cancels: %s", 1+triesMax, sent)
 		}
@@ -57,11 +57,11 @@ func TestLockAllTriesTogether(t *testing.T) {
 // If this caller took b for a moment, it could take it away from the one who gets a before it.
 func TestLockAllWaitsForItsTurnBeforeItTries(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.strangerTakes("a")
+		f.OtherTakes("a")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := s.LockAll(ctx, []string{"b", "a"})
-		if sent := strings.Join(f.sent(), " "); !errors.Is(err, context.DeadlineExceeded) || strings.Count(sent, "acquire") != 1 {
+		if sent := strings.Join(f.Sent(), " "); !errors.Is(err, context.DeadlineExceeded) || strings.Count(sent, "acquire") != 1 {
 			t.Errorf("%v; sent: %s", err, sent)
 		}
 	})
@@ -74,7 +74,7 @@ func TestManyCallersOfLockAll(t *testing.T) {
 		var all sync.WaitGroup
 		const callers = unansweredMax/triesMax + 2
 		for caller := range callers {
-			f.strangerTakes(fmt.Sprint(caller, "/0"))
+			f.OtherTakes(fmt.Sprint(caller, "/0"))
 			all.Go(func() {
 				if locks, err := s.LockAll(t.Context(), numbered(fmt.Sprint(caller), triesMax)); err != nil || len(locks) != triesMax {
 					t.Errorf("%d locks, %v", len(locks), err)
@@ -82,13 +82,13 @@ func TestManyCallersOfLockAll(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		f.with(func() { f.deaf = true })
+		f.With(func() { f.Deaf = true })
 		for caller := range callers {
-			f.strangerLeaves(fmt.Sprint(caller, "/0"))
+			f.OtherLeaves(fmt.Sprint(caller, "/0"))
 		}
 		synctest.Wait()
-		f.with(func() { f.deaf = false })
-		f.breakStream() // all requests are sent again
+		f.With(func() { f.Deaf = false })
+		f.BreakStream() // all requests are sent again
 		all.Wait()
 	})
 }
@@ -103,12 +103,12 @@ func numbered(prefix string, n int) (names []string) {
 // While one lock is held for long, LockAll waits for that one and holds none of the others.
 func TestLockAllHoldsNothingWhileItWaits(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.strangerTakes("b")
+		f.OtherTakes("b")
 		time.AfterFunc(time.Minute, func() {
-			if f.holder("a") != 0 || f.holder("c") != 0 {
+			if f.Holder("a") != 0 || f.Holder("c") != 0 {
 				t.Error("a or c is held while LockAll waits for b")
 			}
-			f.strangerLeaves("b")
+			f.OtherLeaves("b")
 		})
 		start := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
@@ -117,8 +117,8 @@ func TestLockAllHoldsNothingWhileItWaits(t *testing.T) {
 		if err != nil || !locks.Valid() || time.Since(start) != time.Minute {
 			t.Fatalf("%v after %v", err, time.Since(start))
 		}
-		f.with(func() { // "a" was given back without its minimum time
-			for _, m := range f.log {
+		f.With(func() { // "a" was given back without its minimum time
+			for _, m := range f.Log {
 				if m.GetRelease() != nil {
 					t.Errorf("released: %v", m)
 				}
@@ -170,8 +170,8 @@ func TestLockAllGetsItsTurn(t *testing.T) {
 func TestLockAllStartsTheMaximumTimeWhenItReturns(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		const atMost = 100 * time.Millisecond
-		f.strangerTakes("b")
-		time.AfterFunc(2*atMost, func() { f.strangerLeaves("b") })
+		f.OtherTakes("b")
+		time.AfterFunc(2*atMost, func() { f.OtherLeaves("b") })
 		locks, err := s.LockAll(t.Context(), []string{"a", "b"}, WithHoldAtMost(atMost))
 		if err != nil {
 			t.Fatal(err)
@@ -187,7 +187,7 @@ func TestLockAllStartsTheMaximumTimeWhenItReturns(t *testing.T) {
 
 func TestLockAllGivesUp(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.strangerTakes("b")
+		f.OtherTakes("b")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		start := time.Now()
@@ -204,7 +204,7 @@ func TestLockAllGivesUp(t *testing.T) {
 			t.Errorf("took %v", took)
 		}
 		synctest.Wait()
-		if left := f.leftovers(); left != nil {
+		if left := f.Leftovers(); left != nil {
 			t.Errorf("left: %v", left)
 		}
 	})
@@ -213,11 +213,10 @@ func TestLockAllGivesUp(t *testing.T) {
 // The first lock is taken away while the others are being taken. The caller must not get it.
 func TestLockAllLosesOneOnTheWay(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() {
-			f.onRequest = func(m *message) {
-				if seq := f.lock("a").holder; m.GetAcquire().GetLock() == "b" {
-					f.leave(seq, raftlockv1.Reason_REASON_REVOKED)
-					f.update(f.stream, seq)
+		f.With(func() {
+			f.OnRequest = func(m *message) {
+				if m.GetAcquire().GetLock() == "b" {
+f.Lose(f.Claims("a")[0].Standing.Seq, raftlockv1.Reason_REASON_REVOKED)
 				}
 			}
 		})
@@ -225,9 +224,9 @@ func TestLockAllLosesOneOnTheWay(t *testing.T) {
 		if !errors.Is(err, ErrLost) || locks != nil {
 			t.Errorf("%v, %v", locks, err)
 		}
-		f.with(func() { f.onRequest = nil })
+		f.With(func() { f.OnRequest = nil })
 		synctest.Wait()
-		if left := f.leftovers(); left != nil {
+		if left := f.Leftovers(); left != nil {
 			t.Errorf("left: %v", left)
 		}
 	})
@@ -249,9 +248,8 @@ func TestContextOfSeveralLocks(t *testing.T) {
 					t.Errorf("%s again: %v, context: %v", l.Name(), err, ctx.Err())
 				}
 			}
-			f.with(func() {
-				f.leave(locks[lost].seq, raftlockv1.Reason_REASON_REVOKED)
-				f.update(f.stream, locks[lost].seq)
+			f.With(func() {
+				f.Lose(locks[lost].seq, raftlockv1.Reason_REASON_REVOKED)
 			})
 			<-ctx.Done()
 			if err := context.Cause(ctx); !errors.Is(err, ErrLost) {
@@ -330,10 +328,10 @@ func TestLockAgain(t *testing.T) {
 		}
 		innermost.Discard()
 		innermost.Discard()
-		if !outer.Valid() || outer.Context().Err() != nil || f.holder("a") == 0 {
+		if !outer.Valid() || outer.Context().Err() != nil || f.Holder("a") == 0 {
 			t.Error("released too early")
 		}
-		if err := outer.Unlock(t.Context()); err != nil || f.holder("a") != 0 {
+		if err := outer.Unlock(t.Context()); err != nil || f.Holder("a") != 0 {
 			t.Errorf("released: %v", err)
 		}
 		if _, err := s.LockAgain(outer.Context(), "a"); !errors.Is(err, ErrReleased) {
@@ -351,7 +349,7 @@ func TestLockAgainOutlivesItsCaller(t *testing.T) {
 		if err := outer.Unlock(t.Context()); err != nil || outer.Valid() || !inner.Valid() || inner.Context().Err() != nil {
 			t.Errorf("%v; outer valid %v, inner valid %v", err, outer.Valid(), inner.Valid())
 		}
-		if err := inner.Unlock(t.Context()); err != nil || f.holder("a") != 0 || outer.Context().Err() == nil {
+		if err := inner.Unlock(t.Context()); err != nil || f.Holder("a") != 0 || outer.Context().Err() == nil {
 			t.Errorf("released: %v", err)
 		}
 	})
@@ -397,7 +395,7 @@ func TestLockAgainIsAlone(t *testing.T) {
 		if err := inner.Unlock(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		f.with(func() { f.deaf = true })
+		f.With(func() { f.Deaf = true })
 		go func() { _ = outer.Downgrade(t.Context()) }()
 		synctest.Wait()
 		if _, err := s.LockAgain(outer.Context(), "a"); !errors.Is(err, ErrInvalid) {

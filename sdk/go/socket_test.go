@@ -10,41 +10,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 )
-
-// gateway serves the fake agent's streams over gRPC.
-type gateway struct {
-	raftlockv1.UnimplementedRaftLockServer
-	agent *fake
-}
-
-func (g *gateway) Session(up raftlockv1.RaftLock_SessionServer) error {
-	down, err := g.agent.dial(up.Context())
-	if err != nil {
-		return err
-	}
-	defer context.AfterFunc(up.Context(), func() { _ = down.Close() })()
-	sent := make(chan struct{})
-	go func() {
-		defer close(sent)
-		for {
-			m, err := down.Recv()
-			if err != nil || up.Send(m) != nil {
-				return
-			}
-		}
-	}()
-	for {
-		m, err := up.Recv()
-		if err != nil {
-			_ = down.Close()
-			<-sent
-			return err
-		}
-		_ = down.Send(m)
-	}
-}
 
 func TestOverTheSocket(t *testing.T) {
 	defer goleak.VerifyNone(t)
@@ -65,9 +32,8 @@ func TestOverTheSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := newFake(t)
-	f.real = clock
-	stop := serveAgent(t, path, &gateway{agent: f})
+	agent := fakeagent.New(clock, t.Errorf)
+	stop := fakeagent.Serve(t, path, agent)
 	s := <-opened
 	l, err := s.Lock(ctx, "a")
 	if err != nil || !l.Valid() {
@@ -76,13 +42,16 @@ func TestOverTheSocket(t *testing.T) {
 
 	// The agent restarts.
 	stop()
-	stop = serveAgent(t, path, &gateway{agent: f})
+	stop = fakeagent.Serve(t, path, agent)
 	defer stop()
 	if err := l.Unlock(ctx); err != nil {
 		t.Errorf("unlock: %v", err)
 	}
 	if err := s.Close(ctx); err != nil {
 		t.Errorf("close: %v", err)
+	}
+	if got, want := strings.Join(agent.Events(), ", "), "open, grant a 1, release a 1, end"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -51,7 +51,7 @@ func TestStreamBoundEndsWithItsStream(t *testing.T) {
 		t.Run(side, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFake(t)
-				f.attach = func(a *raftlockv1.Attached) { a.StreamBound = true }
+				f.Attach = func(a *raftlockv1.Attached) { a.StreamBound = true }
 				broken := make(chan struct{})
 				var lock atomic.Pointer[Lock]
 				var late atomic.Bool
@@ -71,7 +71,7 @@ func TestStreamBoundEndsWithItsStream(t *testing.T) {
 				if side == "ours" {
 					close(broken)
 				} else {
-					f.breakStream()
+					f.BreakStream()
 				}
 				synctest.Wait()
 				if late.Load() {
@@ -90,7 +90,7 @@ func TestStreamBoundEndsWithItsStream(t *testing.T) {
 				if err := s.Close(ctx); err != nil {
 					t.Errorf("close: %v", err)
 				}
-				if kinds := f.sent(); !slices.Equal(kinds, []string{"open", "acquire"}) {
+				if kinds := f.Sent(); !slices.Equal(kinds, []string{"open", "acquire"}) {
 					t.Errorf("%v", kinds)
 				}
 			})
@@ -101,12 +101,12 @@ func TestStreamBoundEndsWithItsStream(t *testing.T) {
 func TestStreamBoundSessionCloses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		f.attach = func(a *raftlockv1.Attached) { a.StreamBound = true }
+		f.Attach = func(a *raftlockv1.Attached) { a.StreamBound = true }
 		s := f.session()
 		if err := s.Close(t.Context()); err != nil {
 			t.Errorf("close: %v", err)
 		}
-		if kinds := f.sent(); !slices.Equal(kinds, []string{"open", "end"}) {
+		if kinds := f.Sent(); !slices.Equal(kinds, []string{"open", "end"}) {
 			t.Errorf("%v", kinds)
 		}
 	})
@@ -118,7 +118,7 @@ func TestLeaseOnExitIsAskedForAtOpen(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFake(t)
 				s := f.session(opts...)
-				if asked := f.log[0].GetOpen().GetLeaseOnExit(); asked != (opts != nil) {
+				if asked := f.Log[0].GetOpen().GetLeaseOnExit(); asked != (opts != nil) {
 					t.Errorf("lease on exit: %v", asked)
 				}
 				_ = s.Close(t.Context())

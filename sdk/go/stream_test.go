@@ -21,8 +21,8 @@ import (
 func TestOpenWaitsForTheAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		f.away = true
-		time.AfterFunc(20*time.Second, func() { f.with(func() { f.away = false }) })
+		f.Away = true
+		time.AfterFunc(20*time.Second, func() { f.With(func() { f.Away = false }) })
 		start := time.Now()
 		s := f.session()
 		if waited := time.Since(start); waited < 20*time.Second || waited > 21*time.Second {
@@ -30,8 +30,8 @@ func TestOpenWaitsForTheAgent(t *testing.T) {
 		}
 		// The pauses are between 10 ms and 250 ms, with jitter. So there must be neither
 		// a flood of dials nor long breaks.
-		if f.dials < 20 || f.dials > 250 {
-			t.Errorf("%d dials", f.dials)
+		if f.Dials < 20 || f.Dials > 250 {
+			t.Errorf("%d dials", f.Dials)
 		}
 		_ = s.Close(t.Context())
 	})
@@ -40,7 +40,7 @@ func TestOpenWaitsForTheAgent(t *testing.T) {
 func TestOpenGivesUpWithItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		f.away = true
+		f.Away = true
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		_, err := NewSession(ctx, WithDialer(f.dial), WithClock(f.host.now))
@@ -53,14 +53,14 @@ func TestOpenGivesUpWithItsContext(t *testing.T) {
 func TestOpenIsRepeatedWithItsSequence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		f.shy = true
-		time.AfterFunc(time.Second, f.breakStream)
+		f.Shy = true
+		time.AfterFunc(time.Second, f.BreakStream)
 		time.AfterFunc(2*time.Second, func() {
-			f.with(func() { f.shy = false })
-			f.breakStream()
+			f.With(func() { f.Shy = false })
+			f.BreakStream()
 		})
 		s := f.session()
-		if kinds := f.sent(); !slices.Equal(kinds, []string{"open", "open", "open"}) {
+		if kinds := f.Sent(); !slices.Equal(kinds, []string{"open", "open", "open"}) {
 			t.Errorf("%v", kinds)
 		}
 		_ = s.Close(t.Context())
@@ -84,13 +84,13 @@ func TestAnswersToOpen(t *testing.T) {
 		t.Run(c.reason.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFake(t)
-				f.attach = func(a *raftlockv1.Attached) { a.Reason = c.reason }
+				f.Attach = func(a *raftlockv1.Attached) { a.Reason = c.reason }
 				s, err := NewSession(t.Context(), WithDialer(f.dial), WithClock(f.host.now))
 				if !errors.Is(err, c.want) {
 					t.Fatalf("%v", err)
 				}
 				synctest.Wait()
-				if kinds := f.sent(); !slices.Equal(kinds, c.kinds) {
+				if kinds := f.Sent(); !slices.Equal(kinds, c.kinds) {
 					t.Errorf("%v, want %v", kinds, c.kinds)
 				}
 				if err == nil {
@@ -106,11 +106,11 @@ func TestClocksThatCannotBeCompared(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFake(t)
-				f.attach = func(a *raftlockv1.Attached) { a.ClockNanos += uint64(off) }
+				f.Attach = func(a *raftlockv1.Attached) { a.ClockNanos += uint64(off) }
 				if _, err := NewSession(t.Context(), WithDialer(f.dial), WithClock(f.host.now)); !errors.Is(err, ErrClock) {
 					t.Errorf("%v", err)
 				}
-				if f.ended == 0 {
+				if f.Ended == 0 {
 					t.Error("the session was left open")
 				}
 			})
@@ -123,8 +123,8 @@ func TestResumeFindsAnotherClock(t *testing.T) {
 		f := newFake(t)
 		s := f.session()
 		l := mustLock(t, s, "a")
-		f.with(func() { f.attach = func(a *raftlockv1.Attached) { a.ClockNanos++ } })
-		f.breakStream()
+		f.With(func() { f.Attach = func(a *raftlockv1.Attached) { a.ClockNanos++ } })
+		f.BreakStream()
 		<-s.Done()
 		if !errors.Is(s.Err(), ErrClock) || !errors.Is(s.Err(), ErrSessionEnded) {
 			t.Errorf("%v", s.Err())
@@ -137,22 +137,22 @@ func TestResumeFindsAnotherClock(t *testing.T) {
 func TestResumeTellsAllThatIsBelieved(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		held := mustLock(t, s, "held")
-		f.strangerTakes("waited")
+		f.OtherTakes("waited")
 		waited := make(chan *Lock)
 		go func() { l, _ := s.Lock(context.Background(), "waited"); waited <- l }()
 		synctest.Wait()
-		f.with(func() { f.deaf = true })
+		f.With(func() { f.Deaf = true })
 		asked := make(chan *Lock)
 		go func() { l, _ := s.Lock(context.Background(), "asked"); asked <- l }()
 		synctest.Wait()
-		f.with(func() { f.deaf = false })
-		f.breakStream()
+		f.With(func() { f.Deaf = false })
+		f.BreakStream()
 		if l := <-asked; !l.Valid() {
 			t.Error("asked for and not held")
 		}
-		f.with(func() {
-			i := slices.IndexFunc(f.log, func(m *raftlockv1.SessionRequest) bool { return m.GetReconcile() != nil })
-			resume, r := f.log[i-1].GetResume(), f.log[i].GetReconcile()
+		f.With(func() {
+			i := slices.IndexFunc(f.Log, func(m *raftlockv1.SessionRequest) bool { return m.GetReconcile() != nil })
+			resume, r := f.Log[i-1].GetResume(), f.Log[i].GetReconcile()
 			want := &raftlockv1.Reconcile{Next: 6, Named: []*raftlockv1.Belief{
 				{Seq: 2, Token: held.token, Lock: "held"}, {Seq: 3, Lock: "waited"}, {Seq: 4, Lock: "asked"}}}
 			if !proto.Equal(r, want) {
@@ -162,7 +162,7 @@ func TestResumeTellsAllThatIsBelieved(t *testing.T) {
 				t.Errorf("%v", resume)
 			}
 		})
-		f.strangerLeaves("waited")
+		f.OtherLeaves("waited")
 		if l := <-waited; !l.Valid() || !held.Valid() {
 			t.Error("not held")
 		}
@@ -181,7 +181,7 @@ func TestResumeWithManyLocks(t *testing.T) {
 		for i := range locks {
 			locks[i] = mustLock(t, s, fmt.Sprint(i))
 		}
-		f.breakStream()
+		f.BreakStream()
 		time.Sleep(time.Second)
 		for _, l := range locks {
 			if !l.Valid() {
@@ -189,9 +189,9 @@ func TestResumeWithManyLocks(t *testing.T) {
 			}
 		}
 		want := []int{2, 2, 1}
-		f.with(func() {
+		f.With(func() {
 			var sizes []int
-			for _, m := range f.log {
+			for _, m := range f.Log {
 				if r := m.GetReconcile(); r != nil {
 					sizes = append(sizes, len(r.Named))
 				}
@@ -210,25 +210,25 @@ func TestRequestMadeWhileReconciling(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		var started sync.WaitGroup
 		defer started.Wait()
-		f.with(func() {
-			f.onRequest = func(m *raftlockv1.SessionRequest) {
+		f.With(func() {
+			f.OnRequest = func(m *raftlockv1.SessionRequest) {
 				if m.GetReconcile() == nil {
 					return
 				}
-				f.onRequest = nil
+				f.OnRequest = nil
 				// The answer is in the queue. The client may have read it already or not,
 				// and over many runs both happen.
 				started.Go(func() { _, _ = s.Lock(context.Background(), "a") })
 			}
 		})
-		f.breakStream()
+		f.BreakStream()
 		time.Sleep(time.Second)
-		if f.holder("a") == 0 {
+		if f.Holder("a") == 0 {
 			t.Error("not held")
 		}
-		f.breakStream()
+		f.BreakStream()
 		time.Sleep(time.Second)
-		if f.holder("a") == 0 {
+		if f.Holder("a") == 0 {
 			t.Error("taken away by a reconcile")
 		}
 	})
@@ -237,17 +237,17 @@ func TestRequestMadeWhileReconciling(t *testing.T) {
 func TestNamedAndNotKnown(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		l := mustLock(t, s, "a")
-		f.strangerTakes("b")
+		f.OtherTakes("b")
 		failed := make(chan error)
 		go func() { _, err := s.Lock(context.Background(), "b"); failed <- err }()
 		synctest.Wait()
-		f.with(func() {
+		f.With(func() {
 			for seq := uint64(2); seq <= 3; seq++ { // as if the cluster had forgotten them
-				f.leave(seq, raftlockv1.Reason_REASON_LOST)
-				f.seqs[seq] = &record{kind: "acquire", body: f.seqs[seq].body, delivered: true}
+				f.Leave(seq, raftlockv1.Reason_REASON_LOST)
+				f.Requests[seq].Standing, f.Requests[seq].Delivered = nil, true
 			}
 		})
-		f.breakStream()
+		f.BreakStream()
 		if err := <-failed; !errors.Is(err, ErrNotWaiting) {
 			t.Errorf("wait: %v", err)
 		}
@@ -259,16 +259,15 @@ func TestDuplicatesChangeNothing(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		l := mustLock(t, s, "a")
 		v := lockDeadline(s, 2)
-		f.with(func() {
-			held := f.told(2)
+		f.With(func() {
+			held := f.Requests[2].Told()
 			for range 2 {
-				f.answer(f.stream, &raftlockv1.Answer{Seq: 2, Reason: ok, Standing: held})
-				f.update(f.stream, 2)
-				f.stream.say(&raftlockv1.SessionResponse{Response: &raftlockv1.SessionResponse_Reconciled{Reconciled: &raftlockv1.Reconciled{}}})
-				f.stream.say(&raftlockv1.SessionResponse{Response: &raftlockv1.SessionResponse_Attached{
-					Attached: &raftlockv1.Attached{Seq: 1, Reason: ok, DeadlineNanos: uint64(f.v + time.Hour)}}})
-				f.stream.say(&raftlockv1.SessionResponse{})
-				f.answer(f.stream, &raftlockv1.Answer{Seq: 99, Reason: ok})
+				f.Stream.Say(&raftlockv1.Answer{Seq: 2, Reason: ok, Standing: held})
+				f.Requests[2].Update()
+				f.Stream.Say(&raftlockv1.Reconciled{})
+				f.Stream.Say(&raftlockv1.Attached{Seq: 1, Reason: ok, DeadlineNanos: uint64(f.Deadline + time.Hour)})
+				f.Stream.Say(&raftlockv1.SessionResponse{})
+				f.Stream.Say(&raftlockv1.Answer{Seq: 99, Reason: ok})
 				held = proto.Clone(held).(*raftlockv1.Standing)
 				held.State, held.DeadlineNanos = raftlockv1.Standing_STATE_WAITING, 0
 			}
@@ -283,9 +282,9 @@ func TestDuplicatesChangeNothing(t *testing.T) {
 func TestAnotherTokenIsAnotherHold(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		l := mustLock(t, s, "a")
-		f.with(func() {
-			f.seqs[2].standing.Token++
-			f.update(f.stream, 2)
+		f.With(func() {
+			f.Requests[2].Standing.Token++
+			f.Requests[2].Update()
 		})
 		synctest.Wait()
 		wantLost(t, l)
@@ -305,11 +304,11 @@ func TestEnded(t *testing.T) {
 		t.Run(c.reason.String(), func(t *testing.T) {
 			bubble(t, func(t *testing.T, f *fake, s *Session) {
 				l := mustLock(t, s, "a")
-				f.strangerTakes("b")
+				f.OtherTakes("b")
 				errs := make(chan error)
 				go func() { _, err := s.Lock(context.Background(), "b"); errs <- err }()
 				synctest.Wait()
-				f.with(func() { f.end(c.reason) })
+				f.With(func() { f.End(c.reason) })
 				f.tellEnded(c.reason)
 				if err := <-errs; !errors.Is(err, ErrSessionEnded) || !errors.Is(err, c.want) {
 					t.Errorf("wait: %v", err)
@@ -336,11 +335,11 @@ func TestEnded(t *testing.T) {
 // ended. Only an acquire that was refused in this process certainly had no effect.
 func TestSessionEndsUnderARequest(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		f.strangerTakes("b")
+		f.OtherTakes("b")
 		errs := make(chan error)
 		go func() { _, err := s.Lock(context.Background(), "b"); errs <- err }()
 		synctest.Wait()
-		f.with(func() { f.end(raftlockv1.Reason_REASON_EXPIRED) })
+		f.With(func() { f.End(raftlockv1.Reason_REASON_EXPIRED) })
 		f.tellEnded(raftlockv1.Reason_REASON_EXPIRED)
 		wantApplied(t, <-errs, AppliedUnknown)
 		<-s.Done()
@@ -360,8 +359,8 @@ func wantApplied(t *testing.T, err error, want Applied) {
 func TestSessionGoneAtResume(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		l := mustLock(t, s, "a")
-		f.with(func() { f.end(raftlockv1.Reason_REASON_EXPIRED) })
-		f.breakStream()
+		f.With(func() { f.End(raftlockv1.Reason_REASON_EXPIRED) })
+		f.BreakStream()
 		<-s.Done()
 		if !errors.Is(s.Err(), ErrExpired) {
 			t.Errorf("%v", s.Err())
@@ -373,10 +372,10 @@ func TestSessionGoneAtResume(t *testing.T) {
 func TestResumeIsTriedUntilTheClusterAnswers(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		l := mustLock(t, s, "a")
-		f.with(func() {
-			f.attach = func(a *raftlockv1.Attached) { a.Reason = raftlockv1.Reason_REASON_NO_QUORUM }
+		f.With(func() {
+			f.Attach = func(a *raftlockv1.Attached) { a.Reason = raftlockv1.Reason_REASON_NO_QUORUM }
 		})
-		f.breakStream()
+		f.BreakStream()
 		time.Sleep(time.Minute)
 		if !l.Valid() {
 			t.Error("lost")
@@ -387,7 +386,7 @@ func TestResumeIsTriedUntilTheClusterAnswers(t *testing.T) {
 func TestClose(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		l := mustLock(t, s, "a")
-		f.strangerTakes("b")
+		f.OtherTakes("b")
 		errs := make(chan error)
 		go func() { _, err := s.Lock(context.Background(), "b"); errs <- err }()
 		synctest.Wait()
@@ -396,7 +395,7 @@ func TestClose(t *testing.T) {
 		if err := s.Close(ctx); err != nil {
 			t.Error(err)
 		}
-		if left := f.leftovers(); left != nil {
+		if left := f.Leftovers(); left != nil {
 			t.Errorf("%v left", left)
 		}
 		if err := <-errs; !errors.Is(err, ErrSessionEnded) {
@@ -415,11 +414,11 @@ func TestClose(t *testing.T) {
 func TestCloseOverABrokenStream(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		mustLock(t, s, "a")
-		f.with(func() { f.away = true })
-		f.breakStream()
-		time.AfterFunc(5*time.Second, func() { f.with(func() { f.away = false }) })
-		if err := s.Close(t.Context()); err != nil || f.ended == 0 {
-			t.Errorf("%v, ended %v", err, f.ended)
+		f.With(func() { f.Away = true })
+		f.BreakStream()
+		time.AfterFunc(5*time.Second, func() { f.With(func() { f.Away = false }) })
+		if err := s.Close(t.Context()); err != nil || f.Ended == 0 {
+			t.Errorf("%v, ended %v", err, f.Ended)
 		}
 	})
 }
@@ -429,8 +428,8 @@ func TestCloseWithoutAnAgentIsBounded(t *testing.T) {
 		f := newFake(t)
 		s := f.session(WithGrace(0))
 		l := mustLock(t, s, "a")
-		f.with(func() { f.away = true })
-		f.breakStream()
+		f.With(func() { f.Away = true })
+		f.BreakStream()
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		start := time.Now()
@@ -448,7 +447,7 @@ func TestCloseWithoutAnAgentIsBounded(t *testing.T) {
 func TestForkedChildHasNoPart(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		l := mustLock(t, s, "a")
-		before := f.sent()
+		before := f.Sent()
 		getpid := s.cfg.getpid
 		s.cfg.getpid = func() int { return s.pid + 1 }
 		for name, try := range map[string]func() error{
@@ -466,8 +465,8 @@ func TestForkedChildHasNoPart(t *testing.T) {
 		if l.Valid() {
 			t.Error("valid in the child")
 		}
-		if !slices.Equal(f.sent(), before) {
-			t.Errorf("sent %v", f.sent()[len(before):])
+		if !slices.Equal(f.Sent(), before) {
+			t.Errorf("sent %v", f.Sent()[len(before):])
 		}
 		s.cfg.getpid = getpid
 	})
@@ -477,7 +476,7 @@ func TestSessionsDiffer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, g := newFake(t), newFake(t)
 		s, r := f.session(), g.session()
-		if bytes.Equal(f.id, g.id) || bytes.Equal(f.secret, g.secret) {
+		if bytes.Equal(f.ID, g.ID) || bytes.Equal(f.Secret, g.Secret) {
 			t.Error("two sessions share id or secret")
 		}
 		_, _ = s.Close(t.Context()), r.Close(t.Context())
@@ -488,10 +487,10 @@ func TestRandIsUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
 		s := f.session(WithRand(bytes.NewReader(bytes.Repeat([]byte{7}, 48))))
-		if !bytes.Equal(f.id, bytes.Repeat([]byte{7}, 16)) {
-			t.Errorf("id %x", f.id)
+		if !bytes.Equal(f.ID, bytes.Repeat([]byte{7}, 16)) {
+			t.Errorf("id %x", f.ID)
 		}
-		f.breakStream() // there are no random bytes left: jitter works without
+		f.BreakStream() // there are no random bytes left: jitter works without
 		mustLock(t, s, "a")
 		_ = s.Close(t.Context())
 		if _, err := NewSession(t.Context(), WithDialer(f.dial), WithClock(f.host.now), WithRand(bytes.NewReader(nil))); err == nil {
@@ -506,7 +505,7 @@ func TestLossIsLogged(t *testing.T) {
 		var log bytes.Buffer
 		s := f.session(WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 		mustLock(t, s, "a")
-		f.with(func() { f.silent = true })
+		f.With(func() { f.Silent = true })
 		time.Sleep(DefaultTTL)
 		synctest.Wait()
 		if text := log.String(); !strings.Contains(text, "lock lost") || !strings.Contains(text, "lock=a token=1") {

@@ -15,6 +15,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
+
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 )
 
 // recorder returns the tracing of an application: a provider, and the recorder of its
@@ -39,9 +41,9 @@ func traced(t *testing.T, p trace.TracerProvider, story func(t *testing.T, f *fa
 
 // sentTraces returns the traceparents of all requests of one kind that reached f.
 func (f *fake) sentTraces(kind string) (out []string) {
-	f.with(func() {
-		for _, m := range f.log {
-			if _, k := sequence(m); k == kind {
+	f.With(func() {
+		for _, m := range f.Log {
+			if _, k := fakeagent.Sequence(m); k == kind {
 				out = append(out, m.GetTrace().GetTraceparent())
 			}
 		}
@@ -58,14 +60,14 @@ func TestTraceGoesToTheAgent(t *testing.T) {
 	p, r := recorder()
 	traced(t, p, func(t *testing.T, f *fake, s *Session) {
 		ctx, root := p.Tracer("app").Start(t.Context(), "order")
-		f.strangerTakes("l")
+		f.OtherTakes("l")
 		got := make(chan *Lock)
 		go func() {
 			l, _ := s.Lock(ctx, "l")
 			got <- l
 		}()
 		time.Sleep(time.Second)
-		f.strangerLeaves("l")
+		f.OtherLeaves("l")
 		l := <-got
 		if err := l.Unlock(ctx); err != nil {
 			t.Fatal(err)
@@ -95,15 +97,15 @@ func TestTraceGoesToTheAgent(t *testing.T) {
 func TestTraceIsRepeated(t *testing.T) {
 	p, r := recorder()
 	traced(t, p, func(t *testing.T, f *fake, s *Session) {
-		f.with(func() { f.deaf = true })
+		f.With(func() { f.Deaf = true })
 		got := make(chan *Lock)
 		go func() {
 			l, _ := s.Lock(t.Context(), "l")
 			got <- l
 		}()
 		time.Sleep(time.Millisecond)
-		f.with(func() { f.deaf = false })
-		f.breakStream()
+		f.With(func() { f.Deaf = false })
+		f.BreakStream()
 		l := <-got
 		want := parentOf(r.Started()[0].SpanContext())
 		if sent := f.sentTraces("acquire"); !slices.Equal(sent, []string{want, want}) {
@@ -150,7 +152,7 @@ func TestTraceThatNobodyRecords(t *testing.T) {
 func TestTraceTellsWhyNot(t *testing.T) {
 	p, r := recorder()
 	traced(t, p, func(t *testing.T, f *fake, s *Session) {
-		f.strangerTakes("l")
+		f.OtherTakes("l")
 		if _, err := s.TryLock(t.Context(), "l"); !errors.Is(err, ErrHeld) {
 			t.Fatal(err)
 		}
@@ -159,7 +161,7 @@ func TestTraceTellsWhyNot(t *testing.T) {
 		if _, err := s.Lock(ctx, "l"); !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatal(err)
 		}
-		f.with(func() { f.deaf = true })
+		f.With(func() { f.Deaf = true })
 		f.tellReach(noQuorum)
 		if _, err := s.Lock(ctx, "l"); err == nil {
 			t.Fatal("locked")
@@ -169,8 +171,8 @@ func TestTraceTellsWhyNot(t *testing.T) {
 		if _, err := s.Lock(ctx, "l"); !errors.Is(err, ErrNoQuorum) {
 			t.Fatal(err)
 		}
-		f.with(func() { f.deaf = false })
-		f.breakStream()
+		f.With(func() { f.Deaf = false })
+		f.BreakStream()
 		for i, want := range []string{"refused HELD", "cancelled", "cancelled", "cancelled"} {
 			span := r.Ended()[i]
 			said := map[string]string{}

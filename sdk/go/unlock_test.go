@@ -12,16 +12,16 @@ import (
 func TestStartUnlock(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		l, start := mustLock(t, s, "a"), time.Now()
-		f.with(func() { f.deaf = true })
+		f.With(func() { f.Deaf = true })
 		l.StartUnlock()
 		if l.Valid() || l.Context().Err() == nil || time.Since(start) > 0 {
 			t.Errorf("valid %v after %v", l.Valid(), time.Since(start))
 		}
 		synctest.Wait()
-		f.with(func() { f.deaf = false })
-		f.breakStream() // the release is sent again
-		if err := l.Unlock(t.Context()); err != nil || f.holder("a") != 0 {
-			t.Errorf("unlock: %v; holder %d", err, f.holder("a"))
+		f.With(func() { f.Deaf = false })
+		f.BreakStream() // the release is sent again
+		if err := l.Unlock(t.Context()); err != nil || f.Holder("a") != 0 {
+			t.Errorf("unlock: %v; holder %d", err, f.Holder("a"))
 		}
 	})
 }
@@ -46,8 +46,8 @@ func TestCloseSendsAStartedReleaseFirst(t *testing.T) {
 				t.Fatal(err)
 			}
 			var sent []string
-			f.with(func() {
-				for _, r := range f.log {
+			f.With(func() {
+				for _, r := range f.Log {
 					if r.GetRelease() != nil {
 						sent = append(sent, "release")
 					} else if r.GetEnd() != nil {

@@ -38,13 +38,13 @@ func TestTryWithAMinimumTimeGivesUp(t *testing.T) {
 		}
 		t.Run(name+"/no agent", func(t *testing.T) {
 			withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
-				a.current.Load().away = true
+				a.current.Load().Away = true
 				check(t, c.TryLock)
 			})
 		})
 		t.Run(name+"/no answer", func(t *testing.T) {
 			bubble(t, func(t *testing.T, f *fake, s *Session) {
-				f.with(func() { f.deaf = true })
+				f.With(func() { f.Deaf = true })
 				check(t, s.TryLock)
 			})
 		})
@@ -54,8 +54,8 @@ func TestTryWithAMinimumTimeGivesUp(t *testing.T) {
 func TestLimitOfATryEndsNeitherItsLockNorAWait(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
 		tried := granted(t)(s.TryLock(t.Context(), "a", WithHoldAtLeast(time.Second)))
-		f.strangerTakes("b")
-		time.AfterFunc(time.Minute, func() { f.strangerLeaves("b") })
+		f.OtherTakes("b")
+		time.AfterFunc(time.Minute, func() { f.OtherLeaves("b") })
 		granted(t)(s.Lock(t.Context(), "b", WithHoldAtLeast(time.Second)))
 		if err := tried.Context().Err(); err != nil {
 			t.Error(err)
@@ -83,7 +83,7 @@ func TestWithWaitAtMostLimitsEveryLockCall(t *testing.T) {
 		ctx, limit := t.Context(), WithWaitAtMost(time.Second)
 		free := granted(t)(c.Lock(ctx, "free", limit))
 		s, busy := free.session, []string{"busy"}
-		a.current.Load().strangerTakes("busy")
+		a.current.Load().OtherTakes("busy")
 		for name, call := range map[string]func() error{
 			"Client.Lock":     func() error { return errorOf(c.Lock(ctx, "busy", limit)) },
 			"Client.LockAll":  func() error { return errorOf(c.LockAll(ctx, busy, limit)) },
@@ -103,7 +103,7 @@ func TestWithWaitAtMostLimitsEveryLockCall(t *testing.T) {
 
 func TestWithWaitAtMostOnlyShortensTheLimitOfATry(t *testing.T) {
 	withClient(t, func(t *testing.T, a *fakes, c *Client, _ *logBook) {
-		a.current.Load().away = true
+		a.current.Load().Away = true
 		for limit, want := range map[time.Duration]time.Duration{time.Second: time.Second, time.Hour: 30 * time.Second} {
 			began := time.Now()
 			_, err := c.TryDo(t.Context(), "a", neverCalled(t), WithHoldAtLeast(time.Minute), WithWaitAtMost(limit))

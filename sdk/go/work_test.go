@@ -26,11 +26,11 @@ func TestExtendReplacesTheMaximumTime(t *testing.T) {
 					t.Fatal(err)
 				}
 				time.Sleep(c.d - time.Nanosecond)
-				if synctest.Wait(); f.holder("a") == 0 {
+				if synctest.Wait(); f.Holder("a") == 0 {
 					t.Fatal("released early")
 				}
 				time.Sleep(time.Nanosecond)
-				if synctest.Wait(); f.holder("a") != 0 {
+				if synctest.Wait(); f.Holder("a") != 0 {
 					t.Fatal("held after the maximum time")
 				}
 				wantLost(t, l)

@@ -3,8 +3,6 @@ package benchmark
 import (
 	"context"
 	"errors"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -63,12 +61,7 @@ func TestQuantilesOfFew(t *testing.T) {
 // done, and not after a time.
 func arena(t *testing.T) (*fakeagent.Agent, Config) {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "rl") // a socket's path must be short
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	socket := filepath.Join(dir, "a.sock")
+	socket := fakeagent.Socket(t)
 	a, err := fakeagent.Listen(socket)
 	if err != nil {
 		t.Fatal(err)

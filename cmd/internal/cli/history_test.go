@@ -2,14 +2,11 @@ package cli
 
 import (
 	"fmt"
-	"net"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -110,16 +107,7 @@ func TestHistoryAnswers(t *testing.T) {
 		{"a broken stream", "a", recital{responses: nothing, err: status.Error(codes.Unavailable, "broken")}, 69, "broken"},
 		{"a bad prefix", "caf\xe9", recital{}, 64, "UTF-8"},
 	} {
-		socket := filepath.Join(t.TempDir(), "s")
-		listener, err := net.Listen("unix", socket)
-		if err != nil {
-			t.Fatal(err)
-		}
-		server := grpc.NewServer()
-		raftlockv1.RegisterRaftLockServer(server, c.agent)
-		go func() { _ = server.Serve(listener) }()
-		code, out, errs := typed("history", c.flag, "--socket", socket, "--timeout", "1m")
-		server.Stop()
+		code, out, errs := typed("history", c.flag, "--socket", serve(t, c.agent), "--timeout", "1m")
 		if code != c.code || !strings.Contains(strings.Join(strings.Fields(out+errs), " "), c.want) {
 			t.Errorf("%s: status %d, %s%s", c.name, code, out, errs)
 		}

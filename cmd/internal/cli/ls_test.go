@@ -3,16 +3,12 @@ package cli
 import (
 	"context"
 	"fmt"
-	"net"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -37,30 +33,10 @@ func (a twoPages) List(ctx context.Context, r *raftlockv1.ListRequest) (*raftloc
 	return &raftlockv1.ListResponse{Next: "first"}, nil
 }
 
-// serveLists serves an agent until the test ends, and returns its socket.
-func serveLists(t *testing.T, agent raftlockv1.RaftLockServer) string {
-	t.Helper()
-	dir, err := os.MkdirTemp("", "rl") // short: socket paths have a length limit
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	socket := filepath.Join(dir, "s")
-	l, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := grpc.NewServer()
-	raftlockv1.RegisterRaftLockServer(server, agent)
-	go func() { _ = server.Serve(l) }()
-	t.Cleanup(server.Stop)
-	return socket
-}
-
 func TestEachPageHasTheWholeTimeout(t *testing.T) {
 	t.Parallel()
 	agent := twoPages{deadlines: make(chan time.Time, 2)}
-	socket := serveLists(t, agent)
+	socket := serve(t, agent)
 
 	began := time.Now()
 	if code, out, errs := typed("ls", "--all", "--timeout", "1m", "--socket", socket); code != 0 || !strings.Contains(out, "last") {
@@ -104,7 +80,7 @@ func TestLsAsksForPagesThatFitItsLimit(t *testing.T) {
 		"--by-user":               {1000, 1000, 1000},
 	} {
 		agent := &threePages{}
-		typed(append([]string{"ls", "--socket", serveLists(t, agent)}, strings.Fields(flags)...)...)
+		typed(append([]string{"ls", "--socket", serve(t, agent)}, strings.Fields(flags)...)...)
 		agent.mu.Lock()
 		if !slices.Equal(agent.sizes, want) {
 			t.Errorf("%s: pages of %v locks, want %v", flags, agent.sizes, want)
@@ -116,7 +92,7 @@ func TestLsAsksForPagesThatFitItsLimit(t *testing.T) {
 func TestLsPrintsNothingIfALaterPageFails(t *testing.T) {
 	t.Parallel()
 	for _, format := range []string{"--json=false", "--json", "--long", "--by-user"} {
-		code, out, errs := typed("ls", "--all", format, "--socket", serveLists(t, &threePages{}))
+		code, out, errs := typed("ls", "--all", format, "--socket", serve(t, &threePages{}))
 		if code == 0 || out != "" || !strings.Contains(errs, "no fourth page") {
 			t.Errorf("%s: status %d, %d bytes of output, error %q", format, code, len(out), errs)
 		}

@@ -18,6 +18,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 )
 
@@ -89,20 +90,20 @@ func patient(t *testing.T) context.Context {
 
 func startAgent(t *testing.T) (*fakeagent.Agent, string) {
 	t.Helper()
-	// Do not use t.TempDir: it contains the test's name, and the path would be too long
-	// for a socket.
-	dir, err := os.MkdirTemp("", "rl")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	socket := filepath.Join(dir, "agent.sock")
+	socket := fakeagent.Socket(t)
 	a, err := fakeagent.Listen(socket)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(a.Close)
 	return a, socket
+}
+
+// serve serves a test's own answers, and returns their socket.
+func serve(t *testing.T, agent raftlockv1.RaftLockServer) string {
+	socket := fakeagent.Socket(t)
+	fakeagent.Serve(t, socket, agent)
+	return socket
 }
 
 // program is a raftlock process.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -240,15 +238,7 @@ func (mute) Release(ctx context.Context, _ *raftlockv1.ReleaseRequest) (*raftloc
 // next.
 func TestUnansweredCommandsSayWhatMayBe(t *testing.T) {
 	needs.Slow(t)
-	socket := filepath.Join(t.TempDir(), "s")
-	listener, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := grpc.NewServer()
-	raftlockv1.RegisterRaftLockServer(server, mute{})
-	go func() { _ = server.Serve(listener) }()
-	t.Cleanup(server.Stop)
+	socket := serve(t, mute{})
 	for _, c := range []struct{ verb, next string }{
 		{"acquire", "; it may be held: repeat the command with --request-id "},
 		{"renew --token 1", "; the lock may or may not have been renewed"},
@@ -280,16 +270,8 @@ func TestAcquireIsRepeatedWithThePrintedID(t *testing.T) {
 	t.Parallel()
 	for _, flags := range []string{"", "--owner me", "--wait 100ms"} {
 		a, socket := startAgent(t)
-		listener, err := net.Listen("unix", socket+"u")
-		if err != nil {
-			t.Fatal(err)
-		}
-		server := grpc.NewServer()
-		raftlockv1.RegisterRaftLockServer(server, unheard{agent: a})
-		go func() { _ = server.Serve(listener) }()
-		t.Cleanup(server.Stop)
 		command := strings.Fields("acquire a " + flags)
-		first := start(t, socket+"u", append(command, "--timeout", "1m")...)
+		first := start(t, serve(t, unheard{agent: a}), append(command, "--timeout", "1m")...)
 		await(t, a, "grant a 1")
 		first.signal(syscall.SIGTERM)
 		first.exits(128 + 15)

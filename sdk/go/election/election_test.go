@@ -31,7 +31,7 @@ func soon(t *testing.T) context.Context {
 }
 
 func TestElection(t *testing.T) {
-	all := processes(t, newAgent(), 2)
+	all := processes(t, newAgent(t), 2)
 	one, two := all[0], all[1]
 	if _, err := one.Leader(soon(t)); !errors.Is(err, election.ErrNoLeader) || one.Leads() || one.Context().Err() == nil {
 		t.Errorf("before the first term: %v", err)
@@ -45,7 +45,7 @@ func TestElection(t *testing.T) {
 	}
 	next, stop := iter.Pull2(two.Observe(soon(t)))
 	defer stop()
-	if now, err, _ := next(); err != nil || now != (election.Leader{Value: "10.0.0.1:80", Token: first, Owner: "uid:1000", Agent: "n1"}) {
+	if now, err, _ := next(); err != nil || now != (election.Leader{Value: "10.0.0.1:80", Token: first, Owner: "uid:1000", Agent: "fake"}) {
 		t.Errorf("observed %+v, %v", now, err)
 	}
 	if err := two.Proclaim(soon(t), "no"); !errors.Is(err, election.ErrNoLeader) {
@@ -56,7 +56,7 @@ func TestElection(t *testing.T) {
 		t.Errorf("token of a follower: %v", err)
 	}
 	for ctx := soon(t); ; { // the lookup can time out on a busy machine
-		if _, err := two.Token(); err.Error() == follower+`; "uid:1000" on "n1" leads, with the value "10.0.0.1:80"` {
+		if _, err := two.Token(); err.Error() == follower+`; "uid:1000" on "fake" leads, with the value "10.0.0.1:80"` {
 			break
 		} else if ctx.Err() != nil {
 			t.Fatalf("token of a follower: %v", err)
@@ -92,7 +92,7 @@ func TestLeaderWithoutItsLock(t *testing.T) {
 		"the host was suspended": func(a *agent) { a.skipped.Add(int64(time.Minute)) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			a := newAgent()
+			a := newAgent(t)
 			e := processes(t, a, 1)[0]
 			if err := e.Campaign(soon(t), "x"); err != nil {
 				t.Fatal(err)
@@ -129,7 +129,7 @@ func TestLeaderWithoutItsLock(t *testing.T) {
 
 // A watch can lag behind. Here it tells first of a leader that has resigned.
 func TestObserveNeverGoesBack(t *testing.T) {
-	all := processes(t, newAgent(), 2)
+	all := processes(t, newAgent(t), 2)
 	one, two := all[0], all[1]
 	if err := errors.Join(one.Campaign(soon(t), "10.0.0.1"), one.Resign(soon(t)), two.Campaign(soon(t), "10.0.0.2")); err != nil {
 		t.Fatal(err)
@@ -148,14 +148,12 @@ func TestObserveNeverGoesBack(t *testing.T) {
 
 // A cluster without a quorum cannot say who leads. That passes.
 func TestObserveOutlivesAnElectionOfTheCluster(t *testing.T) {
-	a := newAgent()
+	a := newAgent(t)
 	e := processes(t, a, 1)[0]
 	if err := e.Campaign(soon(t), "10.0.0.1"); err != nil {
 		t.Fatal(err)
 	}
-	a.mu.Lock()
-	a.cutOff = 2
-	a.mu.Unlock()
+	a.With(func() { a.FailGets = 2 })
 	for now, err := range e.Observe(soon(t)) {
 		if err != nil || now.Value != "10.0.0.1" {
 			t.Errorf("observed %+v, %v", now, err)
@@ -165,7 +163,7 @@ func TestObserveOutlivesAnElectionOfTheCluster(t *testing.T) {
 }
 
 func TestObserveEndsWithAnError(t *testing.T) {
-	e := processes(t, newAgent(), 1)[0]
+	e := processes(t, newAgent(t), 1)[0]
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for leader, err := range e.Observe(ctx) {
@@ -178,7 +176,7 @@ func TestObserveEndsWithAnError(t *testing.T) {
 }
 
 func TestNameIsCopied(t *testing.T) {
-	a := newAgent()
+	a := newAgent(t)
 	client, session := a.connect(t, a.serve(t))
 	var m reused.Memory
 	e := election.New(client, session, m.String("scheduler"))

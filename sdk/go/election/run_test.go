@@ -3,84 +3,21 @@ package election_test
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/election"
 )
 
-// pipe is a stream to the agent without a socket, so that a test can run on virtual time.
-type pipe struct {
-	agent     *agent
-	responses chan *raftlockv1.SessionResponse
-	ctx       context.Context
-	close     context.CancelFunc
-}
-
-type agentsEnd struct {
-	raftlockv1.RaftLock_SessionServer
-	pipe *pipe
-}
-
-func (e agentsEnd) Send(r *raftlockv1.SessionResponse) error { e.pipe.responses <- r; return nil }
-
-func (p *pipe) Send(r *raftlockv1.SessionRequest) error {
-	p.agent.handle(agentsEnd{pipe: p}, r)
-	return nil
-}
-
-func (p *pipe) Close() error { p.close(); return nil }
-
-func (p *pipe) Recv() (*raftlockv1.SessionResponse, error) {
-	select {
-	case r := <-p.responses:
-		return r, nil
-	case <-p.ctx.Done():
-		return nil, io.EOF
-	}
-}
-
-func (a *agent) dial(ctx context.Context) (raftlock.Stream, error) {
-	p := &pipe{agent: a, responses: make(chan *raftlockv1.SessionResponse, 100)}
-	p.ctx, p.close = context.WithCancel(ctx)
-	return p, nil
-}
-
-// revoke tells the leader that an administrator wants the lock back.
-func (a *agent) revoke() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	st := a.standing(a.queue[0])
-	st.Revoked = true
-	a.update(a.queue[0], st)
-}
-
-// expire ends the session of the first candidate.
-func (a *agent) expire() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	c := a.queue[0]
-	_ = c.stream.Send(&raftlockv1.SessionResponse{Response: &raftlockv1.SessionResponse_Ended{Ended: &raftlockv1.Ended{Reason: raftlockv1.Reason_REASON_EXPIRED}}})
-	a.remove(func(other *candidate) bool { return other == c })
-}
-
-func (a *agent) candidates() int {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return len(a.queue)
-}
-
 // running runs a story on virtual time. The log may be read after synctest.Wait.
 func running(t *testing.T, story func(t *testing.T, a *agent, c *raftlock.Client, log *strings.Builder)) {
 	synctest.Test(t, func(t *testing.T) {
-		a, log := newAgent(), new(strings.Builder)
-		c, err := raftlock.NewClient(raftlock.WithDialer(a.dial), raftlock.WithClock(a.clock), raftlock.WithTTL(ttl),
+		a, log := newAgent(t), new(strings.Builder)
+		c, err := raftlock.NewClient(raftlock.WithDialer(a.dial), raftlock.WithClock(a.Now), raftlock.WithTTL(ttl),
 			raftlock.WithLogger(slog.New(slog.NewTextHandler(log, nil))))
 		if err != nil {
 			t.Fatal(err)
@@ -99,7 +36,7 @@ func TestRunCampaignsAgainAfterItsWork(t *testing.T) {
 		holds int // candidates while the cancelled work still runs
 	}{
 		"taken away": {(*agent).takeAway, raftlock.ErrLost, 0},
-		"expired":    {(*agent).expire, raftlock.ErrExpired, 0},
+		"expired":    {(*agent).EndSessions, raftlock.ErrExpired, 0},
 		"revoked":    {(*agent).revoke, raftlock.ErrRevoked, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -165,7 +102,7 @@ func TestRunLeadsUntilItsWorkHasStopped(t *testing.T) {
 
 func TestRunEndsIfWaitingCannotHelp(t *testing.T) {
 	running(t, func(t *testing.T, a *agent, c *raftlock.Client, _ *strings.Builder) {
-		expire := func(ctx context.Context, _ *raftlock.Lock) error { a.expire(); <-ctx.Done(); return ctx.Err() }
+		expire := func(ctx context.Context, _ *raftlock.Lock) error { a.EndSessions(); <-ctx.Done(); return ctx.Err() }
 		session, err := c.Session(t.Context())
 		if err != nil {
 			t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -66,9 +67,9 @@ type term struct {
 
 func leading(t *testing.T, inSession bool, story func(*testing.T, *leader)) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &leader{agent: newAgent(), terms: make(chan term, 10), returns: make(chan error), ended: make(chan error, 2)}
+		l := &leader{agent: newAgent(t), terms: make(chan term, 10), returns: make(chan error), ended: make(chan error, 2)}
 		var err error
-		l.client, err = raftlock.NewClient(raftlock.WithDialer(l.agent.dial), raftlock.WithClock(l.agent.clock), raftlock.WithGrace(grace), l.log.logger())
+		l.client, err = raftlock.NewClient(raftlock.WithDialer(l.agent.dial), raftlock.WithClock(l.agent.Now), raftlock.WithGrace(grace), l.log.logger())
 		if err == nil && inSession {
 			l.session, err = l.client.Session(t.Context())
 		}
@@ -105,9 +106,7 @@ func (l *leader) close(ctx context.Context) error {
 // holds reports whether the cluster still has the grant of the first term.
 func (l *leader) holds() bool {
 	synctest.Wait()
-	l.agent.mu.Lock()
-	defer l.agent.mu.Unlock()
-	return len(l.agent.queue) > 0 && l.agent.queue[0].token == 1
+	return !slices.Contains(l.agent.Events(), "release scheduler 1") && slices.Contains(l.agent.Events(), "grant scheduler 1")
 }
 
 // ending is a call that ends a term with a grace.
@@ -292,22 +291,17 @@ func TestNoTermBeginsDuringClose(t *testing.T) {
 		if synctest.Wait(); l.agent.candidates() != 2 {
 			t.Errorf("%d candidates: a campaign began during Close", l.agent.candidates())
 		}
-		l.agent.grantBesideTheLeader()
+		l.agent.With(func() { // the second candidate gets its grant, as if that were for another lock
+			second := l.agent.Claims("scheduler")[1]
+			l.agent.Grant(second)
+			second.Update()
+		})
 		for _, err := range []error{<-ended, <-ended} {
 			if !errors.Is(err, raftlock.ErrClosed) {
 				t.Errorf("Run: %v", err)
 			}
 		}
 	})
-}
-
-// grantBesideTheLeader grants the second candidate its request, as if that were for another lock.
-func (a *agent) grantBesideTheLeader() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.token++
-	a.queue[1].token = a.token
-	a.update(a.queue[1], a.standing(a.queue[1]))
 }
 
 func TestMaximumTimeEndsTheTermOfWorkThatHangs(t *testing.T) {
@@ -362,7 +356,7 @@ func TestResignEndsTheLeadingOneOfTwoRuns(t *testing.T) {
 func TestRunLogsToItsClientWhateverTheSession(t *testing.T) {
 	leading(t, false, func(t *testing.T, l *leader) {
 		var err error
-		if l.session, err = raftlock.NewSession(t.Context(), raftlock.WithDialer(l.agent.dial), raftlock.WithClock(l.agent.clock)); err != nil {
+		if l.session, err = raftlock.NewSession(t.Context(), raftlock.WithDialer(l.agent.dial), raftlock.WithClock(l.agent.Now)); err != nil {
 			t.Fatal(err)
 		}
 		l.Election = election.New(l.client, l.session, "scheduler")
