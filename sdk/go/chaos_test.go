@@ -55,9 +55,7 @@ func story(t *testing.T, f *fake) {
 	if err := s.Close(t.Context()); err != nil {
 		t.Errorf("close: %v", err)
 	}
-	if left := f.Leftovers(); left != nil {
-		t.Errorf("left: %v", left)
-	}
+	f.wantNoLeftovers()
 }
 
 func TestStoryUnbroken(t *testing.T) {
@@ -159,9 +157,7 @@ func chaos(t *testing.T, f *fake, random *rand.Rand) {
 		<-users
 	}
 	time.Sleep(10 * time.Second)
-	if left := f.Leftovers(); left != nil {
-		t.Errorf("left: %v", left)
-	}
+	f.wantNoLeftovers()
 	s.mu.Lock()
 	if len(s.giveBacks)+len(s.unanswered)+len(s.locks) != 0 || len(s.acks.above) != 0 {
 		t.Errorf("kept: %d to give back, %d requests, %d locks, acks %v", len(s.giveBacks), len(s.unanswered), len(s.locks), s.acks)

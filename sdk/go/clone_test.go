@@ -19,10 +19,7 @@ import (
 
 func TestLocksCopyTheirNames(t *testing.T) {
 	bubble(t, func(t *testing.T, f *fake, s *Session) {
-		c, err := NewClient(WithDialer(newFake(t).dial), WithClock(f.host.now))
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := newClient(t, WithDialer(newFake(t).dial), WithClock(f.host.now))
 		defer func() { _ = c.Close() }()
 		type take func(context.Context, string, ...LockOption) (*Lock, error)
 		first := func(all func(context.Context, []string, ...LockOption) (Locks, error)) take {
@@ -128,10 +125,7 @@ func TestMetadataIsCopied(t *testing.T) {
 	})
 	t.Run("Describe, which is sent again after its caller gave up", func(t *testing.T) {
 		bubble(t, func(t *testing.T, f *fake, s *Session) {
-			l, err := s.Lock(t.Context(), "a")
-			if err != nil {
-				t.Fatal(err)
-			}
+			l := granted(t)(s.Lock(t.Context(), "a"))
 			f.With(func() { f.Deaf = true })
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()

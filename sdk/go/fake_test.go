@@ -72,3 +72,26 @@ func (f *fake) session(opts ...Option) *Session {
 }
 
 func (f *fake) tellEnded(r raftlockv1.Reason) { f.Tell(&raftlockv1.Ended{Reason: r}) }
+
+func (f *fake) wantNoLeftovers() {
+	f.t.Helper()
+	if left := f.Leftovers(); left != nil {
+		f.t.Errorf("left in the cluster: %v", left)
+	}
+}
+
+func newClient(t testing.TB, opts ...Option) *Client {
+	t.Helper()
+	c, err := NewClient(opts...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// clientOf returns a client of a socket, and closes it when the test ends.
+func clientOf(t testing.TB, path string, opts ...Option) *Client {
+	c := newClient(t, append(opts, WithSocket(path))...)
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}

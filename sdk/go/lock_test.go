@@ -32,9 +32,7 @@ func bubble(t *testing.T, story func(t *testing.T, f *fake, s *Session)) {
 		if err := s.close(ctx, new(managed.Group), 0); err != nil { // without a grace
 			t.Errorf("close: %v", err)
 		}
-		if left := f.Leftovers(); left != nil {
-			t.Errorf("left in the cluster: %v", left)
-		}
+		f.wantNoLeftovers()
 	})
 }
 
@@ -233,9 +231,7 @@ func TestLockContextEndsInTheQueue(t *testing.T) {
 			t.Errorf("%q, want %q", err, want)
 		}
 		synctest.Wait()
-		if left := f.Leftovers(); left != nil {
-			t.Errorf("still there: %v", left)
-		}
+		f.wantNoLeftovers()
 	})
 }
 
@@ -311,9 +307,7 @@ func TestGrantAfterCancelIsGivenBack(t *testing.T) {
 		})
 		f.BreakStream()
 		time.Sleep(2 * time.Second)
-		if left := f.Leftovers(); left != nil {
-			t.Errorf("%v leaked", left)
-		}
+		f.wantNoLeftovers()
 	})
 }
 
@@ -328,9 +322,7 @@ func TestStrayGrantIsGivenBack(t *testing.T) {
 			f.Requests[2].Update()
 		})
 		synctest.Wait()
-		if left := f.Leftovers(); left != nil {
-			t.Errorf("%v leaked", left)
-		}
+		f.wantNoLeftovers()
 	})
 }
 
@@ -378,9 +370,7 @@ func TestReleaseRefusedIsKept(t *testing.T) {
 			t.Errorf("unlock: %v", err)
 		}
 		synctest.Wait()
-		if left := f.Leftovers(); left != nil {
-			t.Errorf("%v leaked", left)
-		}
+		f.wantNoLeftovers()
 	})
 }
 

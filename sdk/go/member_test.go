@@ -25,12 +25,16 @@ func newDoorman(t testing.TB) *doorman {
 }
 
 func (d *doorman) client() *Client {
+	return newClient(d.t, WithDialer(d.dial), WithClock(d.host.now))
+}
+
+func (d *doorman) join() *Member {
 	d.t.Helper()
-	c, err := NewClient(WithDialer(d.dial), WithClock(d.host.now))
+	m, err := d.client().Join(d.t.Context(), d.pass)
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	return c
+	return m
 }
 
 func (d *doorman) joins() int { return len(d.Events()) } // nothing else happens here
@@ -51,10 +55,7 @@ func TestMemberBeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDoorman(t)
 		start := d.host.now()
-		m, err := d.client().Join(t.Context(), d.pass)
-		if err != nil {
-			t.Fatal(err)
-		}
+		m := d.join()
 		time.Sleep(3500 * time.Millisecond)
 		// The session's opener has changed the TTL. The agent reports that with another
 		// Attached.
@@ -77,10 +78,7 @@ func TestMemberBeats(t *testing.T) {
 func TestMemberJoinsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDoorman(t)
-		m, err := d.client().Join(t.Context(), d.pass)
-		if err != nil {
-			t.Fatal(err)
-		}
+		m := d.join()
 		for range 3 {
 			d.With(func() { d.Away = true })
 			d.BreakStream()
@@ -165,10 +163,7 @@ func TestMemberOutlivesAnAgentThatForgot(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := newDoorman(t)
-				m, err := d.client().Join(t.Context(), d.pass)
-				if err != nil {
-					t.Fatal(err)
-				}
+				m := d.join()
 				defer m.Close()
 				d.With(func() {
 					d.JoinAnswers = slices.Repeat([]raftlockv1.Reason{raftlockv1.Reason_REASON_NOT_FOUND}, c.refusal)
@@ -197,13 +192,10 @@ func TestMemberHearsOfTheEnd(t *testing.T) {
 		t.Run(c.reason.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := newDoorman(t)
-				m, err := d.client().Join(t.Context(), d.pass)
-				if err != nil {
-					t.Fatal(err)
-				}
+				m := d.join()
 				d.Tell(&raftlockv1.Ended{Reason: c.reason})
 				<-m.Done()
-				err = m.Err()
+				err := m.Err()
 				for _, is := range c.is {
 					if !errors.Is(err, is) {
 						t.Errorf("%v is not %v", err, is)
@@ -226,10 +218,7 @@ func TestMemberHearsOfTheEnd(t *testing.T) {
 func TestMemberLeavesNothingEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDoorman(t)
-		m, err := d.client().Join(t.Context(), d.pass)
-		if err != nil {
-			t.Fatal(err)
-		}
+		m := d.join()
 		m.Close()
 		select {
 		case <-m.Done():
@@ -278,13 +267,10 @@ func TestJoinGivesUpWithItsContext(t *testing.T) {
 func TestJoinFindsAnotherClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDoorman(t)
-		c, err := NewClient(WithDialer(func(ctx context.Context) (Stream, error) {
+		c := newClient(t, WithDialer(func(ctx context.Context) (Stream, error) {
 			st, err := d.dial(ctx)
 			return offStream{st}, err
 		}), WithClock(d.host.now))
-		if err != nil {
-			t.Fatal(err)
-		}
 		if _, err := c.Join(t.Context(), d.pass); !errors.Is(err, ErrClock) {
 			t.Errorf("%v", err)
 		}

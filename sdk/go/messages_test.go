@@ -53,10 +53,7 @@ func TestBadArgumentsOfASession(t *testing.T) {
 
 // No agent listens, so a call that tried to send anything would fail in another way.
 func TestBadArgumentsOfAClient(t *testing.T) {
-	c, err := NewClient(WithSocket(fakeagent.Socket(t)), WithLogger(nil), WithRand(nil))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := newClient(t, WithSocket(fakeagent.Socket(t)), WithLogger(nil), WithRand(nil))
 	ctx := soon(t)
 	acquire := func(r PlainAcquire) error {
 		r.Lock, r.Owner = "a", "me"

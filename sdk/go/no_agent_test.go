@@ -107,10 +107,7 @@ func TestKeptOutOfTheSocket(t *testing.T) {
 }
 
 func keptOut(t *testing.T, path string) {
-	c, err := NewClient(WithSocket(path))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := newClient(t, WithSocket(path))
 	defer c.Close()
 	ctx := context.Background()
 	for name, call := range map[string]func() error{

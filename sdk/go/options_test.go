@@ -39,10 +39,7 @@ func TestSocketIsLookedFor(t *testing.T) {
 
 func TestAgentThatStartsLaterIsFound(t *testing.T) {
 	host, pod := fakeagent.Socket(t), fakeagent.Socket(t)
-	c, err := NewClient(func(c *config) { c.searchIn([]string{host, pod}) })
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := newClient(t, func(c *config) { c.searchIn([]string{host, pod}) })
 	defer c.Close()
 	request := PlainAcquire{Lock: "a", Owner: "me"}
 	early, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)

@@ -39,11 +39,8 @@ func withClient(t *testing.T, story func(t *testing.T, a *fakes, c *Client, log 
 	synctest.Test(t, func(t *testing.T) {
 		a, log := &fakes{t: t, host: newHost()}, new(logBook)
 		a.expire()
-		c, err := NewClient(append(opts, WithClock(a.host.now), WithLogger(log.logger()),
+		c := newClient(t, append(opts, WithClock(a.host.now), WithLogger(log.logger()),
 			WithDialer(func(ctx context.Context) (Stream, error) { return a.current.Load().dial(ctx) }))...)
-		if err != nil {
-			t.Fatal(err)
-		}
 		defer func() { _ = c.Close() }()
 		story(t, a, c, log)
 	})
@@ -303,10 +300,7 @@ func TestClientCloseEndsOnlyItsOwnSession(t *testing.T) {
 		}
 		defer func() { _ = s.Close(t.Context()) }()
 		kept := mustLock(t, s, "a")
-		own, err := c.Lock(t.Context(), "b")
-		if err != nil {
-			t.Fatal(err)
-		}
+		own := granted(t)(c.Lock(t.Context(), "b"))
 		waiting := make(chan error)
 		go func() { _, err := c.Lock(t.Context(), "b"); waiting <- err }()
 		synctest.Wait()

@@ -83,12 +83,7 @@ func attended(t *testing.T, agent raftlockv1.RaftLockServer) *Client {
 	t.Helper()
 	path := fakeagent.Socket(t)
 	fakeagent.Serve(t, path, agent)
-	client, err := NewClient(WithSocket(path), WithClock(func() time.Duration { return 40 * time.Second }))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = client.Close() })
-	return client
+	return clientOf(t, path, WithClock(func() time.Duration { return 40 * time.Second }))
 }
 
 func refusalOf(t testing.TB, code codes.Code, reason, applied string) error {

@@ -46,17 +46,14 @@ func TestReachIsNamedWhenPatienceEnds(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					f := newFake(t)
 					s := f.session()
-					l, err := s.Lock(t.Context(), "a")
-					if err != nil {
-						t.Fatal(err)
-					}
+					l := granted(t)(s.Lock(t.Context(), "a"))
 					f.With(func() { f.Deaf = true })
 					for _, r := range c.tell {
 						f.tellReach(r)
 					}
 					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 					defer cancel()
-					err = do(ctx, s, l)
+					err := do(ctx, s, l)
 					for _, want := range append(c.wants, context.DeadlineExceeded) {
 						if !errors.Is(err, want) {
 							t.Errorf("%v is not %v", err, want)
@@ -169,10 +166,7 @@ func TestAgentThatIsBackIsNotCalledMissing(t *testing.T) {
 				return nil, syscall.ENOENT
 			}))
 			defer func() { _ = s.Close(t.Context()) }()
-			l, err := s.Lock(t.Context(), "a")
-			if err != nil {
-				t.Fatal(err)
-			}
+			l := granted(t)(s.Lock(t.Context(), "a"))
 			f.With(func() { f.Away = true })
 			f.BreakStream()
 			time.Sleep(time.Second)
@@ -186,7 +180,7 @@ func TestAgentThatIsBackIsNotCalledMissing(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			_, err = s.Lock(ctx, "b")
+			_, err := s.Lock(ctx, "b")
 			if !errors.Is(err, syscall.ENOENT) || strings.Contains(err.Error(), "no connection") != f.Away {
 				t.Errorf("after a loss %s, a timeout says %q", want, err)
 			}

@@ -26,9 +26,9 @@ import (
 // librarian answers reads.
 type librarian struct {
 	raftlockv1.UnimplementedRaftLockServer
-	get    func(context.Context, *raftlockv1.GetRequest) (*raftlockv1.GetResponse, error)
-	list   func(*raftlockv1.ListRequest) (*raftlockv1.ListResponse, error)
-	status *raftlockv1.StatusResponse
+	get     func(context.Context, *raftlockv1.GetRequest) (*raftlockv1.GetResponse, error)
+	list    func(*raftlockv1.ListRequest) (*raftlockv1.ListResponse, error)
+	several func(context.Context, *raftlockv1.GetSeveralRequest) (*raftlockv1.GetSeveralResponse, error)
 }
 
 func (l *librarian) Get(ctx context.Context, r *raftlockv1.GetRequest) (*raftlockv1.GetResponse, error) {
@@ -39,22 +39,11 @@ func (l *librarian) List(_ context.Context, r *raftlockv1.ListRequest) (*raftloc
 	return l.list(r)
 }
 
-func (l *librarian) Status(context.Context, *raftlockv1.StatusRequest) (*raftlockv1.StatusResponse, error) {
-	return l.status, nil
-}
-
-func (l *librarian) serve(t testing.TB, path string) (stop func()) {
-	return fakeagent.Serve(t, path, l)
-}
-
-func clientOf(t testing.TB, path string) *Client {
-	t.Helper()
-	c, err := NewClient(WithSocket(path))
-	if err != nil {
-		t.Fatal(err)
+func (l *librarian) GetSeveral(ctx context.Context, r *raftlockv1.GetSeveralRequest) (*raftlockv1.GetSeveralResponse, error) {
+	if l.several == nil {
+		return l.UnimplementedRaftLockServer.GetSeveral(ctx, r)
 	}
-	t.Cleanup(func() { _ = c.Close() })
-	return c
+	return l.several(ctx, r)
 }
 
 func soon(t *testing.T) context.Context {
@@ -79,7 +68,7 @@ func TestGet(t *testing.T) {
 		}
 		return &raftlockv1.GetResponse{Lock: heldLock, Stale: r.Stale, Index: 9}, nil
 	}}
-	l.serve(t, path)
+	fakeagent.Serve(t, path, l)
 	c := clientOf(t, path)
 	stale := heldInfo
 	stale.Stale = true
@@ -161,7 +150,7 @@ func TestList(t *testing.T) {
 		asked = proto.CloneOf(r)
 		return &raftlockv1.ListResponse{Locks: []*raftlockv1.LockInfo{heldLock}, Next: "a", Stale: r.Stale, Index: 9}, nil
 	}}
-	l.serve(t, path)
+	fakeagent.Serve(t, path, l)
 	c := clientOf(t, path)
 	f := Filter{Prefix: "p", Pattern: "*x", Owner: "uid:1", Contested: true, Metadata: map[string]string{"k": "v"}, After: "o", Limit: 7}
 	page, err := c.List(soon(t), f, Stale())
@@ -203,7 +192,7 @@ func TestLocksGoesThroughAllPages(t *testing.T) {
 		}
 		return resp, nil
 	}}
-	l.serve(t, path)
+	fakeagent.Serve(t, path, l)
 	c := clientOf(t, path)
 	for _, test := range []struct {
 		owner string
@@ -280,13 +269,10 @@ func anothers() error {
 func TestReadsWithoutAnAgent(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	path := fakeagent.Socket(t)
-	c, err := NewClient(WithSocket(path))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := newClient(t, WithSocket(path))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	_, err = c.Get(ctx, "a")
+	_, err := c.Get(ctx, "a")
 	if e := new(Error); !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, syscall.ENOENT) ||
 		!strings.Contains(err.Error(), path) || !errors.As(err, &e) || e.Applied != AppliedNo {
 		t.Errorf("%v", err)
@@ -317,7 +303,7 @@ func TestReadsOutliveAgents(t *testing.T) {
 		got <- err
 	}
 	go get()
-	stop := l.serve(t, path)
+	stop := fakeagent.Serve(t, path, l)
 	if err := <-got; err != nil {
 		t.Errorf("before it was there: %v", err)
 	}
@@ -336,7 +322,7 @@ func TestReadsOutliveAgents(t *testing.T) {
 	}
 	close(leave)
 	<-stopped
-	stop = l.serve(t, path)
+	stop = fakeagent.Serve(t, path, l)
 	if err := <-got; err != nil {
 		t.Errorf("cut: %v", err)
 	}
@@ -357,7 +343,7 @@ func TestClosedClientReadsNoMore(t *testing.T) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}}
-	stop := l.serve(t, path)
+	stop := fakeagent.Serve(t, path, l)
 	c := clientOf(t, path)
 	under := make(chan error)
 	go func() {
@@ -380,10 +366,7 @@ func TestClosedClientReadsNoMore(t *testing.T) {
 }
 
 func TestReadsNeedASocket(t *testing.T) {
-	c, err := NewClient(WithDialer(newFake(t).dial))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := newClient(t, WithDialer(newFake(t).dial))
 	if _, err := c.Status(soon(t)); !errors.Is(err, ErrInvalid) {
 		t.Errorf("%v", err)
 	}
@@ -395,7 +378,7 @@ func TestReadRefused(t *testing.T) {
 	l := &librarian{get: func(context.Context, *raftlockv1.GetRequest) (*raftlockv1.GetResponse, error) {
 		return nil, reason.Load().(error)
 	}}
-	l.serve(t, path)
+	fakeagent.Serve(t, path, l)
 	c := clientOf(t, path)
 	for name, test := range map[string]struct{ err, want error }{
 		"no quorum":  {reasoned(codes.Unavailable, "NO_QUORUM", "no"), ErrNoQuorum}, // not sent again: the agent has waited
@@ -420,7 +403,7 @@ func TestGetKinds(t *testing.T) {
 		}
 		return &raftlockv1.GetResponse{Lock: lock}, nil
 	}}
-	l.serve(t, path)
+	fakeagent.Serve(t, path, l)
 	c := clientOf(t, path)
 	holder := func(token uint64, permit uint32, waitsFor string) *raftlockv1.Holder {
 		return &raftlockv1.Holder{Owner: "uid:1", Agent: "n1", Session: []byte{0xab}, Token: token, Permit: permit, WaitsFor: waitsFor,

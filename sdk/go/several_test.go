@@ -24,9 +24,7 @@ func TestLockAll(t *testing.T) {
 		if err := locks.Unlock(t.Context()); err != nil || locks.Valid() {
 			t.Errorf("unlock: %v", err)
 		}
-		if left := f.Leftovers(); left != nil {
-			t.Errorf("left: %v", left)
-		}
+		f.wantNoLeftovers()
 		if locks, err := s.LockAll(t.Context(), nil); err != nil || len(locks) != 0 || !locks.Valid() || locks.Unlock(t.Context()) != nil {
 			t.Errorf("no names: %v, %v", locks, err)
 		}
@@ -204,9 +202,7 @@ func TestLockAllGivesUp(t *testing.T) {
 			t.Errorf("took %v", took)
 		}
 		synctest.Wait()
-		if left := f.Leftovers(); left != nil {
-			t.Errorf("left: %v", left)
-		}
+		f.wantNoLeftovers()
 	})
 }
 
@@ -216,7 +212,7 @@ func TestLockAllLosesOneOnTheWay(t *testing.T) {
 		f.With(func() {
 			f.OnRequest = func(m *message) {
 				if m.GetAcquire().GetLock() == "b" {
-f.Lose(f.Claims("a")[0].Standing.Seq, raftlockv1.Reason_REASON_REVOKED)
+					f.Lose(f.Claims("a")[0].Standing.Seq, raftlockv1.Reason_REASON_REVOKED)
 				}
 			}
 		})
@@ -226,9 +222,7 @@ f.Lose(f.Claims("a")[0].Standing.Seq, raftlockv1.Reason_REASON_REVOKED)
 		}
 		f.With(func() { f.OnRequest = nil })
 		synctest.Wait()
-		if left := f.Leftovers(); left != nil {
-			t.Errorf("left: %v", left)
-		}
+		f.wantNoLeftovers()
 	})
 }
 

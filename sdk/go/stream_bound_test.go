@@ -63,10 +63,7 @@ func TestStreamBoundEndsWithItsStream(t *testing.T) {
 				if !s.StreamBound() {
 					t.Error("not told")
 				}
-				l, err := s.Lock(t.Context(), "a")
-				if err != nil {
-					t.Fatal(err)
-				}
+				l := granted(t)(s.Lock(t.Context(), "a"))
 				lock.Store(l)
 				if side == "ours" {
 					close(broken)

@@ -395,9 +395,7 @@ func TestClose(t *testing.T) {
 		if err := s.Close(ctx); err != nil {
 			t.Error(err)
 		}
-		if left := f.Leftovers(); left != nil {
-			t.Errorf("%v left", left)
-		}
+		f.wantNoLeftovers()
 		if err := <-errs; !errors.Is(err, ErrSessionEnded) {
 			t.Errorf("wait: %v", err)
 		}

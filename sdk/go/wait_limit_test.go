@@ -65,13 +65,10 @@ func TestLimitOfATryEndsNeitherItsLockNorAWait(t *testing.T) {
 
 func TestPlainTryWithAMinimumTimeGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, err := NewClient(WithSocket("/nonexistent/raftlock.sock"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := newClient(t, WithSocket("/nonexistent/raftlock.sock"))
 		defer func() { _ = c.Close() }()
 		began := time.Now()
-		_, err = c.Acquire(t.Context(), PlainAcquire{Lock: "a", HoldAtLeast: 12 * time.Second})
+		_, err := c.Acquire(t.Context(), PlainAcquire{Lock: "a", HoldAtLeast: 12 * time.Second})
 		if !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != 6*time.Second {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}

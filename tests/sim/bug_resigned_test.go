@@ -14,18 +14,14 @@ func TestBugResignedLeaderIsNeeded(t *testing.T) {
 	story(t, func(c *Cluster) {
 		leader, _, others := c.settledLeader()
 		a := c.open(leader, "a", time.Second)
-		for _, m := range others {
-			m.Host.Crash()
-		}
+		crashAll(others)
 		ctx, cancel := context.WithTimeout(context.Background(), 2*patientTimeout)
 		defer cancel()
 		if _, err := a.Lock(ctx, "only in the leader's log"); err == nil {
 			c.Fatal("a lock was granted without a majority")
 		}
 		<-ctx.Done()
-		for _, m := range others {
-			m.Host.Restart()
-		}
+		restartAll(others)
 		c.WaitLeader(patientElection + time.Second)
 	}, func(cfg *ClusterConfig) {
 		cfg.Voters = 3

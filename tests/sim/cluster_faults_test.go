@@ -7,6 +7,24 @@ import (
 
 // With these methods, stories cause faults.
 
+func powerOffAll(members []*Member) {
+	for _, m := range members {
+		m.Host.PowerOff()
+	}
+}
+
+func restartAll(members []*Member) {
+	for _, m := range members {
+		m.Host.Restart()
+	}
+}
+
+func crashAll(members []*Member) {
+	for _, m := range members {
+		m.Host.Crash()
+	}
+}
+
 // splitVoters cuts each voter off from all other hosts.
 func (c *Cluster) splitVoters() {
 	var alone [][]*Host
@@ -22,9 +40,7 @@ func (c *Cluster) loseVoters() (left *Member) {
 	left = c.otherThan(c.Leader())
 	c.caughtUp(left)
 	time.Sleep(2 * time.Second) // the last entry is known to be committed everywhere
-	for _, m := range c.votersBut(left) {
-		m.Host.PowerOff()
-	}
+	powerOffAll(c.votersBut(left))
 	c.leaderless()
 	return left
 }
@@ -74,4 +90,27 @@ func (c *Cluster) at(kind string, do func()) {
 		}
 		return Deliver
 	})
+}
+
+// A frameFault hits the first frame of a kind. If after is set, a frame of that kind must pass first.
+type frameFault struct {
+	after, kind string
+	action      Action
+}
+
+// strike waits for the fault's frame, and returns a function that says whether it has come.
+func (c *Cluster) strike(fault frameFault) (struck func() bool) {
+	waits, hit := fault.after, false
+	c.W.OnFrame(func(f *Frame) Action {
+		if f.Kind == waits {
+			waits = ""
+			return Deliver
+		}
+		if waits != "" || hit || f.Kind != fault.kind {
+			return Deliver
+		}
+		hit = true
+		return fault.action
+	})
+	return func() bool { return hit }
 }

@@ -96,15 +96,11 @@ func (f *fleet) restartAll() {
 func (f *fleet) minority() []*Member { return append([]*Member{f.leader}, f.others[3:]...) }
 
 func (f *fleet) killMinority() {
-	for _, m := range f.minority() {
-		m.Host.Crash()
-	}
+	crashAll(f.minority())
 }
 
 func (f *fleet) powerOffMinority() {
-	for _, m := range f.minority() {
-		m.Host.PowerOff()
-	}
+	powerOffAll(f.minority())
 }
 
 func (f *fleet) freezeMinority() {

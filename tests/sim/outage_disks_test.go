@@ -74,9 +74,7 @@ const slowLimit = time.Minute
 
 func restartVoters(c *Cluster, _ *Member) {
 	var restarting sync.WaitGroup // each start waits for its own disk
-	for _, m := range c.Voters {
-		m.Host.Crash()
-	}
+	crashAll(c.Voters)
 	for _, m := range c.Voters {
 		restarting.Go(m.Host.Restart)
 	}

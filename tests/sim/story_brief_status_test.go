@@ -37,9 +37,7 @@ func TestStoryBriefStatus(t *testing.T) {
 			}
 		}, false},
 		{"no quorum", func(_ *Cluster, followers []*Member) {
-			for _, m := range followers {
-				m.Host.Crash()
-			}
+			crashAll(followers)
 		}, false},
 		{"a drain", func(c *Cluster, _ []*Member) { c.drain(c.Forwarders[0]) }, false},
 	} {

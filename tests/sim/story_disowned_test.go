@@ -72,9 +72,7 @@ func TestStoryDisownedClusterStops(t *testing.T) {
 		disowned := cut.Agent().ClusterID()
 		theirs := c.nextToken(kept[0])
 
-		for _, m := range kept {
-			m.Host.PowerOff()
-		}
+		powerOffAll(kept)
 		cut.Host.Restart()
 		time.Sleep(20 * time.Second)
 		if cut.node() != nil {
@@ -83,9 +81,7 @@ func TestStoryDisownedClusterStops(t *testing.T) {
 		c.disown(cut)
 		c.served(disowned, cut)
 		c.tokensAreAbove(cut, theirs)
-		for _, m := range kept {
-			m.Host.Restart()
-		}
+		restartAll(kept)
 		c.onlyFirstGrants(cut, kept[0])
 	}, threeVoters)
 }

@@ -54,9 +54,7 @@ func TestStoryDrainRightAfterARestart(t *testing.T) {
 func TestStoryDrainLongAfterTheStartWaitsForNobody(t *testing.T) {
 	story(t, func(c *Cluster) {
 		time.Sleep(10 * time.Second)
-		for _, m := range c.Voters {
-			m.Host.PowerOff()
-		}
+		powerOffAll(c.Voters)
 		if r := c.drain(c.Forwarders[0]); !r.Ready {
 			c.Fatal("an idle forwarder cannot be stopped: %v", r)
 		}

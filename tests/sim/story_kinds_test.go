@@ -54,18 +54,14 @@ func TestStoryLostLockIsKeptForItsLeastTime(t *testing.T) {
 		c.must("a takes the job", err)
 		began := c.W.Now()
 		time.Sleep(time.Second) // the client acknowledges the answer
-		for _, m := range c.Voters {
-			m.Host.Crash()
-		}
+		crashAll(c.Voters)
 		time.Sleep(2 * ttl)
 		if h.Valid() {
 			c.Fatal("a believes that it has the lock, without a leader")
 		}
 		c.Forwarders[0].Host.Crash() // the agent restarts, or it would name the hold until it is released
 		c.Forwarders[0].Host.Restart()
-		for _, m := range c.Voters {
-			m.Host.Restart()
-		}
+		restartAll(c.Voters)
 		c.WaitLeader(time.Minute)
 		c.Wait(time.Minute, "lock without a holder", func() bool {
 			i, found := c.info("job")
@@ -131,10 +127,7 @@ func TestStoryUpgradeWhileLinksBreak(t *testing.T) {
 		ctx := context.Background()
 		m := c.Forwarders[0]
 		a, b := c.open(m, "a", 30*time.Second), c.open(c.Forwarders[1], "b", 30*time.Second)
-		for _, fault := range []struct {
-			after, kind string
-			action      Action
-		}{
+		for _, fault := range []frameFault{
 			{"", "a/convert", Cut},
 			{"", "link-up/propose/convert", Cut},
 			{"", "link-up/propose/convert", RestartFrom},
@@ -144,21 +137,10 @@ func TestStoryUpgradeWhileLinksBreak(t *testing.T) {
 			{"", "a-down/converted", RestartFrom},
 		} {
 			h := c.share(a, "x")
-			waits, struck := fault.after, false
-			c.W.OnFrame(func(f *Frame) Action {
-				if f.Kind == waits {
-					waits = ""
-					return Deliver
-				}
-				if waits != "" || struck || f.Kind != fault.kind {
-					return Deliver
-				}
-				struck = true
-				return fault.action
-			})
+			struck := c.strike(fault)
 			c.must("upgrade, "+fault.kind, h.Upgrade(ctx))
-			if _, _, token := h.grant(); !struck || !h.Valid() || token <= h.Token || h.Lock.Shared() {
-				c.Fatal("%v at %s: %v; token %d after %d, valid: %v", fault.action, fault.kind, struck, token, h.Token, h.Valid())
+			if _, _, token := h.grant(); !struck() || !h.Valid() || token <= h.Token || h.Lock.Shared() {
+				c.Fatal("%v at %s: %v; token %d after %d, valid: %v", fault.action, fault.kind, struck(), token, h.Token, h.Valid())
 			}
 			if _, err := b.TryLock(ctx, "x"); !errors.Is(err, raftlock.ErrHeld) {
 				c.Fatal("another one beside the writer: %v", err)

@@ -19,10 +19,7 @@ func TestStoryMinimumTimeChangesWhileLinksBreak(t *testing.T) {
 		ctx := context.Background()
 		a := c.openLines(c.Forwarders[0], "a")
 		const least = 20 * time.Second
-		for _, fault := range []struct {
-			after, kind string
-			action      Action
-		}{
+		for _, fault := range []frameFault{
 			{"", "a/set_minimum", Cut},
 			{"", "link-up/propose/set_minimum", Cut},
 			{"", "link-up/propose/set_minimum", RestartFrom},
@@ -33,20 +30,9 @@ func TestStoryMinimumTimeChangesWhileLinksBreak(t *testing.T) {
 			{"", "a-down/converted", RestartFrom},
 		} {
 			l := c.lockByLines(a, line{Name: "x", HoldAtLeast: new(int(yearMillis))})
-			waits, struck := fault.after, false
-			c.W.OnFrame(func(f *Frame) Action {
-				if f.Kind == waits {
-					waits = ""
-					return Deliver
-				}
-				if waits != "" || struck || f.Kind != fault.kind {
-					return Deliver
-				}
-				struck = true
-				return fault.action
-			})
-			if reason := l.change(ctx, int(least.Milliseconds())); reason != "OK" || !struck || !l.Valid() {
-				c.Fatal("%v at %s: %v; the answer is %q, valid: %v", fault.action, fault.kind, struck, reason, l.Valid())
+			struck := c.strike(fault)
+			if reason := l.change(ctx, int(least.Milliseconds())); reason != "OK" || !struck() || !l.Valid() {
+				c.Fatal("%v at %s: %v; the answer is %q, valid: %v", fault.action, fault.kind, struck(), reason, l.Valid())
 			}
 			l.release(ctx, "")
 			time.Sleep(least - time.Second)

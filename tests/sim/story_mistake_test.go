@@ -47,12 +47,8 @@ func TestStoryRecoveryThatWasAMistake(t *testing.T) {
 
 		cut.Host.PowerOff()
 		c.Wait(time.Minute, "new host that has joined the old cluster", func() bool { return fresh.Agent().ClusterID() == old })
-		for _, m := range c.votersBut(cut) {
-			m.Host.PowerOff()
-		}
-		for _, m := range c.votersBut(cut) {
-			m.Host.Restart()
-		}
+		powerOffAll(c.votersBut(cut))
+		restartAll(c.votersBut(cut))
 		if l := c.WaitLeader(time.Minute); l.Agent().ClusterID() != old {
 			c.Fatal("the leader belongs to %s, not to %s", l.Agent().ClusterID(), old)
 		}

@@ -18,9 +18,7 @@ func TestStoryVotersMove(t *testing.T) {
 		h := c.lock(c.open(c.Forwarders[0], "a", ttl), "x")
 		b := c.open(c.Forwarders[1], "b", ttl)
 		move := func(ms ...*Member) {
-			for _, m := range ms {
-				m.Host.Crash()
-			}
+			crashAll(ms)
 			for _, m := range ms {
 				c.W.NewAddr(m.Host)
 				m.Host.Restart()

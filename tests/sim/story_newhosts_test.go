@@ -24,9 +24,7 @@ func TestStoryRestoreOnNewHosts(t *testing.T) {
 		var backup bytes.Buffer
 		c.must("save", state.View().Snapshot(&backup))
 
-		for _, m := range c.Members() {
-			m.Host.PowerOff()
-		}
+		powerOffAll(c.Members())
 		undo := c.W.Net.Isolate(old.Host)
 		c.hideFrom(old, fresh, away)
 		for _, m := range []*Member{fresh, away} {

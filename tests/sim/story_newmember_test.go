@@ -52,9 +52,7 @@ func TestStoryNewVotersComeBackTogether(t *testing.T) {
 			voters, _ := c.roles()
 			return len(voters) == 3 && !voters[gone[0].Host.Name] && !voters[gone[1].Host.Name]
 		})
-		for _, m := range c.Members() {
-			m.Host.PowerOff()
-		}
+		powerOffAll(c.Members())
 		for _, m := range c.Members() {
 			if !slices.Contains(gone, m) {
 				m.Host.Restart()

@@ -44,9 +44,7 @@ func TestStoryRecover(t *testing.T) {
 		c.must("unlock", held.Unlock(context.Background()))
 
 		// The lost voters come back after all. They could make the old cluster work again.
-		for _, m := range c.votersBut(left) {
-			m.Host.Restart()
-		}
+		restartAll(c.votersBut(left))
 		c.stayStopped(c.votersBut(left)...)
 		for _, m := range c.votersBut(left) {
 			if m == c.otherThan(left) { // the administrator first types the wrong command
@@ -134,9 +132,7 @@ func TestStoryRecoveryWaitsForTheLastLease(t *testing.T) {
 		undo := c.W.Net.Isolate(left.Host)
 		held := c.lock(holder, "x")
 		index := leader.node().LastIndex()
-		for _, m := range c.votersBut(left) {
-			m.Host.PowerOff()
-		}
+		powerOffAll(c.votersBut(left))
 		undo()
 		c.W.Net.Isolate(c.Forwarders[0].Host)
 		c.leaderless()
@@ -172,16 +168,12 @@ func TestStoryLeaderWhileTheRecoveryWaits(t *testing.T) {
 			recovered <- err
 		}()
 		time.Sleep(10 * time.Second) // of the minute for which the command waits
-		for _, m := range c.votersBut(left) {
-			m.Host.Restart()
-		}
+		restartAll(c.votersBut(left))
 		time.Sleep(20 * time.Second) // they have a leader, and left has its entries
 		undo := c.W.Net.Isolate(left.Host)
 		time.Sleep(5 * time.Second) // left does not lead any more, if it did
 		held := c.lock(holder, "x")
-		for _, m := range c.votersBut(left) {
-			m.Host.PowerOff()
-		}
+		powerOffAll(c.votersBut(left))
 		c.W.Net.Isolate(c.Forwarders[0].Host)
 		undo()
 		c.must("recover", <-recovered)
@@ -204,9 +196,7 @@ func TestStoryRecoveryOfHostsThatWereCutOff(t *testing.T) {
 		undo := c.W.Net.Partition([]*Host{left.Host, c.Forwarders[1].Host})
 		time.Sleep(2 * time.Minute) // longer than every lease
 		held := c.lock(holder, "x")
-		for _, m := range c.votersBut(left) {
-			m.Host.PowerOff()
-		}
+		powerOffAll(c.votersBut(left))
 		c.W.Net.Isolate(c.Forwarders[0].Host)
 		undo()
 		c.leaderless()
@@ -260,9 +250,7 @@ func TestStoryRecoverWithoutAnyDisk(t *testing.T) {
 		before := c.lock(c.open(c.Forwarders[0], "before", time.Minute), "x").Token
 		late := c.Forwarders[0]
 		late.Host.PowerOff()
-		for _, m := range c.Voters {
-			m.Host.PowerOff()
-		}
+		powerOffAll(c.Voters)
 		c.leaderless()
 		first := c.Candidates[0]
 		var refusal recovery.Refusal
@@ -306,9 +294,7 @@ func TestStoryEmptyClusterWaitsForKnownLocks(t *testing.T) {
 			} else {
 				valid = c.lock(c.open(at, "holder", 5*time.Minute), "x").Valid
 			}
-			for _, m := range c.Voters {
-				m.Host.PowerOff()
-			}
+			powerOffAll(c.Voters)
 			c.leaderless()
 			time.AfterFunc(10*time.Second, func() { c.W.Net.Isolate(at.Host) })
 			_, err := c.Candidates[0].Agent().Recovery().Recover(context.Background(), recovery.Options{Empty: true})
@@ -331,9 +317,7 @@ func TestStoryDisown(t *testing.T) {
 		_, err := left.Agent().Recovery().Recover(context.Background(), recovery.Options{Now: true})
 		c.must("recover", err)
 		c.WaitLeader(time.Minute)
-		for _, m := range c.votersBut(left) {
-			m.Host.Restart()
-		}
+		restartAll(c.votersBut(left))
 		time.Sleep(20 * time.Second)
 		left.Host.PowerOff()
 		for _, m := range c.votersBut(left) { // they remember it, although the new cluster is out of view

@@ -24,12 +24,8 @@ func TestStoryPowerCutWithoutJoinTargets(t *testing.T) {
 		id := c.Leader().Agent().ClusterID()
 		c.served(id, c.Members()...)
 		c.loseJoinTargets()
-		for _, m := range c.Members() {
-			m.Host.PowerOff()
-		}
-		for _, m := range c.Members() {
-			m.Host.Restart()
-		}
+		powerOffAll(c.Members())
+		restartAll(c.Members())
 		c.served(id, c.Members()...)
 		c.lock(c.open(c.Forwarders[0], "app", time.Minute), "x")
 	})

@@ -171,9 +171,7 @@ func TestStoryVoterIsMadeAnewTwice(t *testing.T) {
 			c.W.NewAddr(m.Host)
 			m.Host.Disk.Wipe()
 			m.Host.Restart()
-			for _, other := range restarted {
-				other.Host.Restart()
-			}
+			restartAll(restarted)
 			c.waitVoters(3, 3*time.Minute)
 			if !c.isVoter(m) {
 				c.Fatal("%s does not vote", m.Host.Name)
@@ -208,16 +206,12 @@ func TestStoryTwoHostsWithOneName(t *testing.T) {
 func TestStoryVotersExchangeAddresses(t *testing.T) {
 	story(t, func(c *Cluster) {
 		lock := c.contend(c.Forwarders[0], c.Forwarders[0])
-		for _, m := range c.Voters {
-			m.Host.Crash()
-		}
+		crashAll(c.Voters)
 		a, b := c.Voters[0].Host, c.Voters[1].Host
 		was := a.Addr()
 		c.W.MoveAddr(b.Addr(), a)
 		c.W.MoveAddr(was, b)
-		for _, m := range c.Voters {
-			m.Host.Restart()
-		}
+		restartAll(c.Voters)
 		c.WaitLeader(time.Minute)
 		c.Wait(time.Minute, "configuration with the new addresses", func() bool {
 			l := c.Leader()

@@ -55,9 +55,7 @@ func (c *Cluster) waitForNewestVersion() {
 
 // tokenAfterRestart restarts all voters, each from its backup if it has one, and returns the token of a new lock.
 func (c *Cluster) tokenAfterRestart(lock string, backups map[*Member]*Backup) uint64 {
-	for _, m := range c.Voters {
-		m.Host.PowerOff()
-	}
+	powerOffAll(c.Voters)
 	for _, m := range c.Voters {
 		if backup := backups[m]; backup != nil {
 			m.Host.Disk.Restore(backup)

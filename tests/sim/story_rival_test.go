@@ -151,9 +151,7 @@ func TestStoryOldClusterStaysStopped(t *testing.T) {
 		c.stayStopped(append(others[1:], leader)...)
 
 		leader.Host.PowerOff()
-		for _, m := range others {
-			m.Host.Restart()
-		}
+		restartAll(others)
 		time.Sleep(time.Second)
 		c.stayStopped(append(others, c.Forwarders...)...)
 	})

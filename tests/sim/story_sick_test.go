@@ -274,9 +274,7 @@ func TestStoryOneDiskIsFull(t *testing.T) {
 func TestStorySurvivorCountsAsStarted(t *testing.T) {
 	story(t, func(c *Cluster) {
 		survivor, _, others := c.settledLeader()
-		for _, m := range others {
-			m.Host.Crash()
-		}
+		crashAll(others)
 		time.Sleep(10 * time.Second)
 		if a := survivor.Agent(); health.Of(a.OwnStatus()).Ready() || !a.Started() {
 			c.Fatal("without a quorum: %v, started: %t", health.Of(a.OwnStatus()), a.Started())
@@ -287,9 +285,7 @@ func TestStorySurvivorCountsAsStarted(t *testing.T) {
 			c.Fatal("an agent counts as started at once")
 		}
 		c.Wait(time.Minute, "started survivor", survivor.Agent().Started)
-		for _, m := range others {
-			m.Host.Restart()
-		}
+		restartAll(others)
 		c.Wait(time.Minute, "ready survivor", func() bool {
 			v := health.Of(survivor.Agent().OwnStatus())
 			if !survivor.Agent().Started() {

@@ -121,16 +121,12 @@ func TestStorySickDiskWithTheLongestLog(t *testing.T) {
 					time.Sleep(5 * time.Second)
 					sick, _, others := c.settledLeader()
 					load := c.lightLoad()
-					for _, m := range others {
-						m.Host.Crash()
-					}
+					crashAll(others)
 					time.Sleep(time.Second)
 					load.stop()
 					sick.Host.Disk.SetDelay(sync)
 					time.Sleep(sickFor)
-					for _, m := range others {
-						m.Host.Restart()
-					}
+					restartAll(others)
 					began := c.W.Now()
 					c.waitLeads(30*time.Second, others...)
 					t.Logf("the election took %v", c.W.Now()-began)

@@ -63,9 +63,7 @@ func TestStorySnapshot(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Second) // until every replica has all locks
-		for _, m := range c.Voters[:3] {
-			m.Host.PowerOff()
-		}
+		powerOffAll(c.Voters[:3])
 		_, err := save(c.Forwarders[0], false)
 		c.refusedFor("without a quorum", err, "NO_QUORUM", "no")
 		for _, m := range []*Member{c.Forwarders[0], c.Voters[4]} {
@@ -75,9 +73,7 @@ func TestStorySnapshot(t *testing.T) {
 				c.Fatal("the stale backup of %s lacks a lock", m.Host.Name)
 			}
 		}
-		for _, m := range c.Voters[3:] {
-			m.Host.PowerOff()
-		}
+		powerOffAll(c.Voters[3:])
 		_, err = save(c.Forwarders[0], true)
 		c.refusedFor("nobody is left", err, "NO_QUORUM", "no")
 	})
@@ -131,9 +127,7 @@ func TestStoryTwoRestores(t *testing.T) {
 				var b backup
 				c.must("save", service.NewAdmin(c.plainAPI(c.Forwarders[0])).SaveSnapshot(&api.SaveSnapshotRequest{}, &b))
 				if lost > 0 {
-					for _, m := range c.Voters[5-lost:] {
-						m.Host.PowerOff()
-					}
+					powerOffAll(c.Voters[5-lost:])
 					c.leaderless()
 				}
 				made := make(chan *recovery.Result, 2)
@@ -231,12 +225,8 @@ func TestStoryRestoreAgain(t *testing.T) {
 		}
 		restore()
 		grant("restored")
-		for _, m := range c.Members() {
-			m.Host.PowerOff()
-		}
-		for _, m := range c.Members() {
-			m.Host.Restart()
-		}
+		powerOffAll(c.Members())
+		restartAll(c.Members())
 		c.WaitLeader(time.Minute)
 		c.waitVoters(5, time.Minute)
 		before := last

@@ -19,9 +19,7 @@ func TestStoryStaleReadAtAForwarder(t *testing.T) {
 		r, err := s.Acquire(ctx, plainFor("o", time.Minute, 0))
 		c.must("acquire", err)
 		time.Sleep(time.Second) // until every replica has the hold
-		for _, m := range c.Voters[:3] {
-			m.Host.PowerOff()
-		}
+		powerOffAll(c.Voters[:3])
 		began := time.Now()
 		got, err := s.Get(ctx, &api.GetRequest{Lock: "x", Stale: true})
 		c.must("stale get", err)
@@ -41,9 +39,7 @@ func TestStoryStaleReadAtAForwarder(t *testing.T) {
 		if got, err := s.Get(short, &api.GetRequest{Lock: "x"}); err == nil {
 			c.Fatal("without a quorum told %v", got)
 		}
-		for _, m := range c.Voters[3:] {
-			m.Host.PowerOff()
-		}
+		powerOffAll(c.Voters[3:])
 		_, err = s.Get(ctx, &api.GetRequest{Lock: "x", Stale: true})
 		c.refusedFor("nobody is left", err, "NO_QUORUM", "no")
 	})

@@ -20,18 +20,14 @@ func TestStandbysDoNotSpareTheWaitForThePatientVoter(t *testing.T) {
 		leader, _, others := c.settledLeader()
 		followers := slices.DeleteFunc(others, func(m *Member) bool { return !c.isVoter(m) })
 		a := c.open(leader, "a", time.Second)
-		for _, m := range followers {
-			m.Host.Crash()
-		}
+		crashAll(followers)
 		ctx, cancel := context.WithTimeout(context.Background(), 2*patientTimeout)
 		defer cancel()
 		if _, err := a.Lock(ctx, "x"); err == nil {
 			c.Fatal("a lock was granted without a majority")
 		}
 		<-ctx.Done()
-		for _, m := range followers {
-			m.Host.Restart()
-		}
+		restartAll(followers)
 		c.Wait(time.Second, "wait for the old leader", func() bool { return c.awaitsElectionOf(leader) })
 		c.WaitLeader(patientElection + time.Second)
 	}, func(cfg *ClusterConfig) {

@@ -1,9 +1,7 @@
 package structure
 
 import (
-	"os"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -22,10 +20,7 @@ func TestGeneratedFilesHaveTheirSource(t *testing.T) {
 		if path.Ext(file) != ".proto" || ignoredByGo(file) {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(root, file))
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := read(t, file)
 		stem := strings.TrimSuffix(file, ".proto")
 		wanted[stem+".pb.go"] = file
 		if service.Match(text) {

@@ -2,8 +2,6 @@ package structure
 
 import (
 	"go/ast"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -13,10 +11,7 @@ import (
 func TestEveryGroupHasAStep(t *testing.T) {
 	var steps []byte
 	for _, file := range []string{"tests/steps.sh", "Makefile", "tools/make/lint.mk"} {
-		text, err := os.ReadFile(filepath.Join(root, file))
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := read(t, file)
 		steps = append(steps, text...)
 	}
 	isMark := regexp.MustCompile(`^(Only|Also)(Package)?$`)

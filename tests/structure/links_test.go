@@ -19,10 +19,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 		if path.Ext(file) != ".md" {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(root, file))
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := read(t, file)
 		for _, m := range link.FindAllStringSubmatch(string(text), -1) {
 			target, anchor, _ := strings.Cut(m[1], "#")
 			if strings.Contains(target, "://") {

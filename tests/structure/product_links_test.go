@@ -35,10 +35,7 @@ func TestTheProductsLinksLeadSomewhere(t *testing.T) {
 		if path.Ext(file) == ".md" || strings.HasSuffix(file, "_test.go") || strings.HasPrefix(file, "tests/") {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(root, file))
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := read(t, file)
 		for _, to := range placesIn(string(text)) {
 			page := filepath.Join(root, "docs", to.page)
 			if _, err := os.Stat(page); err != nil {
@@ -53,10 +50,7 @@ func TestTheProductsLinksLeadSomewhere(t *testing.T) {
 // A status from an agent of the previous release is shown as it came, and its users have copied its alerts and units.
 // Each line of the file has a page to which that release points, and the anchors in it.
 func TestTheLinksOfThePreviousReleaseLeadSomewhere(t *testing.T) {
-	list, err := os.ReadFile("testdata/released-links.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
+	list := read(t, "tests/structure/testdata/released-links.txt")
 	for line := range strings.Lines(string(list)) {
 		words := strings.Fields(line)
 		have := anchors(t, filepath.Join(root, "docs", words[0]))

@@ -166,6 +166,16 @@ func mustFiles(t *testing.T) []string {
 	return all
 }
 
+// read returns a file of the tree.
+func read(t *testing.T, file string) []byte {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
+}
+
 func mustGoFiles(t *testing.T) []*goFile {
 	t.Helper()
 	all, err := goFiles()

@@ -3,7 +3,6 @@
 package cli
 
 import (
-	"os"
 	"os/exec"
 	"testing"
 
@@ -16,10 +15,7 @@ func TestAgentThatStartsLaterIsFound(t *testing.T) {
 	if !needs.Root(t, "a private /run") {
 		return
 	}
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	self := testProgram(t)
 	_, socket := startAgent(t)
 	const script = `set -e
 		mount -t tmpfs tmpfs /run

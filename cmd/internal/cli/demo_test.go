@@ -77,25 +77,12 @@ func fakeSidecar() int {
 // sidecar returns a path under which this binary has the agent's name.
 func sidecar(t *testing.T) string {
 	t.Helper()
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	self := testProgram(t)
 	path := filepath.Join(t.TempDir(), fakeSidecarName)
 	if err := os.Symlink(self, path); err != nil {
 		t.Fatal(err)
 	}
 	return path
-}
-
-func shortDir(t *testing.T) string {
-	t.Helper()
-	dir, err := os.MkdirTemp("", "rl")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	return dir
 }
 
 // startDemo starts three voters and a forwarder, and waits until all of them are ready.
@@ -169,7 +156,7 @@ func watch(t *testing.T, pid int) (gone func()) {
 func TestDemo(t *testing.T) {
 	needs.Only(t, "agents")
 	t.Parallel()
-	dir := shortDir(t)
+	dir := fakeagent.SocketDir(t)
 	p, c := startDemo(t, dir)
 	var names []string
 	var gone []func()
@@ -206,7 +193,7 @@ func TestDemo(t *testing.T) {
 
 func TestDemoAgain(t *testing.T) {
 	t.Parallel()
-	dir := shortDir(t)
+	dir := fakeagent.SocketDir(t)
 	var addresses [2][]string
 	for round := range addresses {
 		p, c := startDemo(t, dir)
@@ -231,7 +218,7 @@ func TestDemoAgain(t *testing.T) {
 
 func TestDemosDeathIsItsAgents(t *testing.T) {
 	t.Parallel()
-	p, c := startDemo(t, shortDir(t))
+	p, c := startDemo(t, fakeagent.SocketDir(t))
 	var gone []func()
 	for _, a := range c.Agents {
 		gone = append(gone, watch(t, a.PID))
@@ -244,7 +231,7 @@ func TestDemosDeathIsItsAgents(t *testing.T) {
 
 func TestDemoIsInAHurry(t *testing.T) {
 	t.Parallel()
-	p, _ := startDemo(t, shortDir(t), "--", "--fake-deaf")
+	p, _ := startDemo(t, fakeagent.SocketDir(t), "--", "--fake-deaf")
 	p.signal(syscall.SIGINT)
 	p.until("stopping f1")
 	p.signal(syscall.SIGINT)
@@ -255,7 +242,7 @@ func TestDemoIsInAHurry(t *testing.T) {
 
 func TestDemoOfAgentsThatCannotStart(t *testing.T) {
 	t.Parallel()
-	dir := shortDir(t)
+	dir := fakeagent.SocketDir(t)
 	p := start(t, "/nowhere", "demo", "--voters", "1", "--forwarders", "0", "--dir", dir, "--sidecar", sidecar(t), "--", "--fake-fails")
 	p.until("n1: this agent cannot start")
 	p.exits(1)
@@ -268,7 +255,7 @@ func TestDemoOfAgentsThatCannotStart(t *testing.T) {
 // On the page, a visitor kills an agent, pauses it, and brings it back.
 func TestDemoPage(t *testing.T) {
 	t.Parallel()
-	dir := shortDir(t)
+	dir := fakeagent.SocketDir(t)
 	p := start(t, "/nowhere", "demo", "--voters", "3", "--forwarders", "0", "--dir", dir, "--sidecar", sidecar(t))
 	link := strings.TrimSpace(p.until("http://127.0.0.1:"))
 	answer, err := http.Get(link + "state")
@@ -349,7 +336,7 @@ func TestDemoRefuses(t *testing.T) {
 
 func TestDemoRemovesItsTemporaryPlace(t *testing.T) {
 	t.Parallel()
-	tmp := shortDir(t)
+	tmp := fakeagent.SocketDir(t)
 	p := startWith(t, []string{"TMPDIR=" + tmp, "RAFTLOCK_NAME=not for agents"}, "demo", "--voters", "1", "--forwarders", "0", "--sidecar", sidecar(t))
 	p.until("Ctrl-C ends")
 	if left, err := os.ReadDir(tmp); err != nil || len(left) != 1 {
@@ -367,7 +354,7 @@ func TestDemoRemovesItsTemporaryPlace(t *testing.T) {
 func TestDemoKeepsWhatIsNeeded(t *testing.T) {
 	t.Parallel()
 	for _, again := range []bool{false, true} {
-		tmp := shortDir(t)
+		tmp := fakeagent.SocketDir(t)
 		p := startWith(t, []string{"TMPDIR=" + tmp}, "demo", "--voters", "1", "--forwarders", "0", "--sidecar", sidecar(t))
 		p.until("Ctrl-C ends")
 		left, err := os.ReadDir(tmp)
@@ -403,7 +390,7 @@ func TestDemoKeepsWhatIsNeeded(t *testing.T) {
 // As in "raftlock demo | head -1".
 func TestDemoWithoutAReaderCleansUp(t *testing.T) {
 	t.Parallel()
-	temporary := shortDir(t)
+	temporary := fakeagent.SocketDir(t)
 	p := prepare(t, []string{"TMPDIR=" + temporary}, "demo", "--voters", "1", "--forwarders", "0", "--page", "off", "--sidecar", sidecar(t))
 	_ = p.out.Close()
 	p.begin()

@@ -80,9 +80,7 @@ func TestHold(t *testing.T) {
 	// The shell waits until all that the command has inherited is closed. So the background holder must
 	// keep nothing open, neither descriptor 1 nor 4.
 	p := script(t, socket, `token=$(raftlock hold --pid $$ --ttl 600ms a 4>&1) || exit; echo "$token"; exec sleep 60`)
-	if got := p.line(); got != "1" {
-		t.Errorf("token %s", got)
-	}
+	p.printsLine("1")
 	awaitTimes(t, a, "renew a 1", 3)
 	if slices.Contains(a.Events(), "release a 1") {
 		t.Errorf("released too early: %q", a.Events())
@@ -111,9 +109,7 @@ raftlock hold --pid $$ --ttl 600ms a; raftlock hold --pid $$ a; echo "again $?"
 raftlock hold --pid $$ --ttl 600ms --owner me b; raftlock hold --pid $$ --owner me b; echo "again $?"
 raftlock release b --token 2; echo "released $?"; exec sleep 60`)
 	for _, want := range []string{"1", "again 75", "2", "again 75", "released 0"} {
-		if got := p.line(); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
+		p.printsLine(want)
 	}
 	// The background holder of b notices it, and that of a goes on.
 	for len(backgroundHolders(t, socket)) > 1 {

@@ -41,9 +41,7 @@ func TestRunInEveryWay(t *testing.T) {
 			// The command must not see the permit of a command around it.
 			p := startWith(t, []string{"RAFTLOCK_PERMIT=9"}, append(append([]string{"--socket", socket, "run"}, strings.Fields(c.flags)...),
 				"a", "--", "sh", "-c", "echo ${RAFTLOCK_PERMIT-none}")...)
-			if got := p.line(); got != c.out {
-				t.Errorf("RAFTLOCK_PERMIT: %s, want %s", got, c.out)
-			}
+			p.printsLine(c.out)
 			p.exits(0)
 			terms := slices.DeleteFunc(a.Events(), func(e string) bool { return !strings.HasPrefix(e, "terms") })
 			if strings.Join(terms, "; ") != c.terms {
@@ -59,9 +57,7 @@ func TestRunForALeastTimeDoesNotWait(t *testing.T) {
 	a, socket := startAgent(t)
 	a.OtherTakes("a")
 	p := start(t, socket, "run", "--hold-at-least", "5m", "a", "--", "echo", "started")
-	if out := p.rest(); out != "" {
-		t.Errorf("started: %q", out)
-	}
+	p.printsOnly("")
 	p.exits(75)
 	p.says("lock is held")
 	p = start(t, socket, "run", "--hold-at-least", "5m", "--wait", "1m", "a", "--", "true")
@@ -116,9 +112,7 @@ func TestRunForTooLong(t *testing.T) {
 	if errs := p.stderr.String(); strings.Count(errs, "raftlock: ") != 1 {
 		t.Errorf("it says more than once that the time is over: %q", errs)
 	}
-	if want := []string{"release a 1", "end"}; !slices.Equal(tail(a.Events()), want) {
-		t.Errorf("events %q", a.Events())
-	}
+	wantGivenBack(t, a.Events())
 }
 
 func TestAcquireInEveryWay(t *testing.T) {
@@ -270,9 +264,7 @@ func TestWatch(t *testing.T) {
 		"a: held by ann on n1, token 7, shared",
 		"some changes were missed; what is held now:",
 	} {
-		if got := p.line(); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
+		p.printsLine(want)
 	}
 	p.signal(syscall.SIGINT)
 	p.exits(130)
@@ -295,9 +287,7 @@ func TestWatchAsJSON(t *testing.T) {
 		`{"what":"taken","lock":"a","owner":"ann","agent":"n1","token":7,"shared":true,"position":"42-4"}`,
 		`{"what":"missed"}`,
 	} {
-		if got := p.line(); got != want {
-			t.Errorf("got %s, want %s", got, want)
-		}
+		p.printsLine(want)
 	}
 	p.signal(syscall.SIGTERM)
 	p.exits(143)

@@ -218,6 +218,22 @@ func (p *program) rest() string {
 	return b.String()
 }
 
+// printsLine checks the next line of standard output.
+func (p *program) printsLine(want string) {
+	p.t.Helper()
+	if got := p.line(); got != want {
+		p.t.Errorf("got the line %q, want %q; stderr: %s", got, want, p.stderr.String())
+	}
+}
+
+// printsOnly checks all the rest of standard output.
+func (p *program) printsOnly(want string) {
+	p.t.Helper()
+	if got := p.rest(); got != want {
+		p.t.Errorf("got the output %q, want %q; stderr: %s", got, want, p.stderr.String())
+	}
+}
+
 func (p *program) signal(s syscall.Signal) {
 	p.t.Helper()
 	if err := p.cmd.Process.Signal(s); err != nil {

@@ -286,10 +286,7 @@ func TestAcquireIsRepeatedWithThePrintedID(t *testing.T) {
 // The examples in the help must work in a shell as they are written.
 func TestPlainCommandsInAScript(t *testing.T) {
 	_, socket := startAgent(t)
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	self := testProgram(t)
 	cmd := exec.CommandContext(patient(t), "bash", "-euc", `
 raftlock() { (exec -a raftlock "$SELF" "$@"); }
 token=$(raftlock acquire deploy --wait 1m) || exit

@@ -118,9 +118,7 @@ func TestChildOfAHiddenProcessGetsSIGTERM(t *testing.T) {
 	p := underHidepid(t, socket, "run", "a", "--", "sh", "-c", `exec $HIDDEN/sh -c 'trap : TERM; sh -c "$0"; echo $?' "$0"`, "echo ready; exec sleep 60")
 	p.line()
 	p.signal(syscall.SIGTERM)
-	if got := p.rest(); got != "143\n" {
-		t.Errorf("the child's status is %q", got)
-	}
+	p.printsOnly("143\n")
 	p.exits(0)
 }
 

@@ -27,9 +27,7 @@ func TestLeftoversOfASuccessAreAwaited(t *testing.T) {
 			t.Parallel()
 			_, socket := startAgent(t)
 			p := runInShell(t, socket, `raftlock run --stop-timeout 50ms a -- bash -c "$0"; echo $?`, script)
-			if got := p.rest(); got != "done\n0\n" {
-				t.Errorf("got %q, want the leftover's line and then the status 0; stderr: %s", got, p.stderr.String())
-			}
+			p.printsOnly("done\n0\n")
 		})
 	}
 }
@@ -118,8 +116,6 @@ func TestUserSignalsSpareLeftovers(t *testing.T) {
 	p.line()
 	p.signal(syscall.SIGUSR1)
 	p.signal(syscall.SIGUSR2)
-	if got := p.rest(); got != "done\n" {
-		t.Errorf("the leftover wrote %q, want its last line", got)
-	}
+	p.printsOnly("done\n")
 	p.exits(0)
 }

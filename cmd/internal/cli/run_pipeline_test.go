@@ -121,9 +121,7 @@ func TestLoaderThatIgnoresTheSignalSeesItsInputEnd(t *testing.T) {
 			p.line()
 		}
 		p.signal(syscall.SIGTERM)
-		if got := p.rest(); got != "ended\n" {
-			t.Errorf("with %s descriptors, the loader says %q", limit, got)
-		}
+		p.printsOnly("ended\n")
 		p.exits(143)
 	}
 }

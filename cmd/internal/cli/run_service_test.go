@@ -81,9 +81,7 @@ func TestSingleChild(t *testing.T) {
 			}
 		}
 		p.signal(syscall.SIGUSR2)
-		if rest := p.rest(); rest != "" {
-			t.Errorf("more signals arrived: %q", rest)
-		}
+		p.printsOnly("")
 		p.exits(0)
 	})
 	t.Run("a lost lock", func(t *testing.T) {
@@ -141,9 +139,7 @@ func TestRunPassesOnSystemdsSockets(t *testing.T) {
 			t.Parallel()
 			_, socket := startAgent(t)
 			p := runInShell(t, socket, `printf %s "$0" >bare; chmod +x bare; echo socket >three; LISTEN_FDS=1 `+c.variables+` exec raftlock run a -- `+c.command+` 3<three`, show)
-			if got := p.rest(); got != c.want+"\nsocket\n" {
-				t.Errorf("got %q", got)
-			}
+			p.printsOnly(c.want + "\nsocket\n")
 			p.exits(0)
 		})
 	}

@@ -152,9 +152,7 @@ func TestLauncherIsStoppedOnce(t *testing.T) {
 	a, socket := startAgent(t)
 	p := startInGroup(t, socket, "--ttl", "4s", "--single-child", "a", "--", "sh", "-c", launcher, counter)
 	a.Revoke("a")
-	if got := p.rest(); got != "launcher\n" {
-		t.Errorf("the job got %q", got)
-	}
+	p.printsOnly("launcher\n")
 	p.exits(76)
 	p.says("was killed")
 }
@@ -168,9 +166,7 @@ func TestOthersAreStoppedAfterTheSingleChild(t *testing.T) {
 	// Leftovers are given more time than this test waits.
 	p := startInGroup(t, socket, "--ttl", "1h", "--stop-timeout", "10m", "--single-child", "a", "--", "sh", "-c", master, worker)
 	a.Revoke("a")
-	if got := p.rest(); got != "master\nworker\n" {
-		t.Errorf("the job got %q", got)
-	}
+	p.printsOnly("master\nworker\n")
 }
 
 // A process that outlives the command is killed in the end, and gets no second SIGTERM before that.

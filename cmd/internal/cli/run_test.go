@@ -65,14 +65,20 @@ func TestRunExitStatus(t *testing.T) {
 			events := a.Events()
 			// A join uses its own connection, so it may come late.
 			calls := slices.DeleteFunc(slices.Clone(events), func(e string) bool { return e == "join" })
-			if c.started && !slices.Equal(tail(calls), []string{"release a 1", "end"}) {
-				t.Errorf("not given back: %q", events)
+			if c.started {
+				wantGivenBack(t, calls)
 			}
 		})
 	}
 }
 
-func tail(events []string) []string { return events[max(0, len(events)-2):] }
+// wantGivenBack checks that the program's last acts were to release the lock and to end its session.
+func wantGivenBack(t *testing.T, events []string) {
+	t.Helper()
+	if !slices.Equal(events[max(0, len(events)-2):], []string{"release a 1", "end"}) {
+		t.Errorf("not given back: %q", events)
+	}
+}
 
 func TestRunEnvironment(t *testing.T) {
 	t.Parallel()
@@ -198,9 +204,7 @@ func TestRunWaitsItsTurn(t *testing.T) {
 	p := start(t, socket, "run", "a", "--", "sh", "-c", "echo $RAFTLOCK_TOKEN")
 	await(t, a, "wait a")
 	a.OtherLeaves("a")
-	if got := p.line(); got != "2" {
-		t.Errorf("token %s", got)
-	}
+	p.printsLine("2")
 	p.exits(0)
 }
 
@@ -219,9 +223,7 @@ func TestRunIsNotAcquired(t *testing.T) {
 			a, socket := startAgent(t)
 			a.OtherTakes("a")
 			p := start(t, socket, c.args...)
-			if out := p.rest(); out != "" {
-				t.Errorf("started: %q", out)
-			}
+			p.printsOnly("")
 			p.exits(75)
 			p.says(c.says)
 			// On a busy host, the wait may end before the session is opened.
@@ -250,9 +252,7 @@ func TestRunInterruptedWhileWaiting(t *testing.T) {
 	await(t, a, "wait a")
 	p.signal(syscall.SIGTERM)
 	p.exits(143)
-	if out := p.rest(); out != "" {
-		t.Errorf("started: %q", out)
-	}
+	p.printsOnly("")
 	await(t, a, "end")
 }
 
@@ -263,18 +263,13 @@ func TestRunIsRenewed(t *testing.T) {
 	// Without renewals, the command would be stopped before the first TTL ends.
 	p := start(t, socket, "run", "--ttl", "4s", "--stop-timeout", "100ms", "a", "--", "sleep", "5")
 	p.exits(0)
-	if want := []string{"release a 1", "end"}; !slices.Equal(tail(a.Events()), want) {
-		t.Errorf("events %q", a.Events())
-	}
+	wantGivenBack(t, a.Events())
 }
 
 // ticking starts a command that prints the clock again and again.
 func ticking(t *testing.T, socket, helper string, args ...string) *program {
 	t.Helper()
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	self := testProgram(t)
 	return start(t, socket, append(args, "a", "--", "env", "RAFTLOCK_TEST_HELPER="+helper, self)...)
 }
 
@@ -370,14 +365,10 @@ func TestRunIsRevoked(t *testing.T) {
 		`trap 'echo stopping; exit 0' TERM; echo ready; while :; do sleep 0.01; done`)
 	p.line()
 	a.Revoke("a")
-	if got := p.line(); got != "stopping" {
-		t.Errorf("got %q", got)
-	}
+	p.printsLine("stopping")
 	p.exits(76)
 	p.says("revoked")
-	if want := []string{"release a 1", "end"}; !slices.Equal(tail(a.Events()), want) {
-		t.Errorf("events %q", a.Events())
-	}
+	wantGivenBack(t, a.Events())
 }
 
 func TestRunIsRevokedAndDeaf(t *testing.T) {
@@ -415,9 +406,7 @@ func TestRunIsTooLate(t *testing.T) {
 	await(t, a, "grant a 1")
 	deadline := a.Silence()
 	p.exits(76)
-	if out := p.rest(); out != "" {
-		t.Errorf("started: %q", out)
-	}
+	p.printsOnly("")
 	p.says("not started")
 	if released := a.When("release a 1"); released == 0 || released >= deadline {
 		t.Errorf("it kept the lock until it was lost: %q", a.Events())

@@ -25,9 +25,7 @@ func TestRunHasFewThreadsOnALargeHost(t *testing.T) {
 	t.Parallel()
 	_, socket := startAgent(t)
 	p := startWith(t, []string{"GOMAXPROCS=64"}, "--socket", socket, "run", "a", "--", "sh", "-c", `echo "$GOMAXPROCS"; exec sleep 60`)
-	if got := p.line(); got != "64" {
-		t.Errorf("the command has GOMAXPROCS=%s", got)
-	}
+	p.printsLine("64")
 	if n := threadsOfRun(p); n > 30 {
 		t.Errorf("%d threads", n)
 	}

@@ -18,10 +18,7 @@ import (
 // inPath returns a PATH in which this program is found as raftlock.
 func inPath(t *testing.T) string {
 	t.Helper()
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	self := testProgram(t)
 	dir := t.TempDir()
 	if err := os.Symlink(self, filepath.Join(dir, "raftlock")); err != nil {
 		t.Fatal(err)
@@ -50,9 +47,7 @@ func TestRunInsideItself(t *testing.T) {
 			t.Parallel()
 			_, socket := startAgent(t)
 			p := startWith(t, []string{path, "RAFTLOCK_SOCKET=unix://" + socket}, "run", "a", "--", "sh", "-c", c.script)
-			if out := p.rest(); out != "" {
-				t.Errorf("started: %q", out)
-			}
+			p.printsOnly("")
 			p.exits(c.want)
 			p.says(c.says)
 		})
@@ -72,9 +67,7 @@ func TestRunAfterTheRunThatStartedIt(t *testing.T) {
 	if err := os.WriteFile(end, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got := p.line(); got != "later" {
-		t.Errorf("got %q", got)
-	}
+	p.printsLine("later")
 	p.exits(0)
 }
 
@@ -174,13 +167,9 @@ func TestRunWithoutAReader(t *testing.T) {
 			p.begin()
 			p.line()
 			a.Revoke("a") // the runner prints a message about it
-			if got := p.line(); got != "stopping" {
-				t.Errorf("got %q", got)
-			}
+			p.printsLine("stopping")
 			p.exits(76)
-			if want := []string{"release a 1", "end"}; !slices.Equal(tail(a.Events()), want) {
-				t.Errorf("events %q", a.Events())
-			}
+			wantGivenBack(t, a.Events())
 		})
 	}
 }

@@ -48,9 +48,7 @@ func TestSignalEndsASuspendedWait(t *testing.T) {
 				_, p := grantWhileSuspended(t, args...)
 				p.signal(s)
 				p.signal(syscall.SIGCONT)
-				if out := p.rest(); out != "" {
-					t.Errorf("it printed %q", out)
-				}
+				p.printsOnly("")
 				p.exits(128 + int(s))
 			})
 		}
@@ -62,9 +60,7 @@ func TestSuspendedRunStartsWhenItIsContinued(t *testing.T) {
 	_, p := grantWhileSuspended(t, "run", "a", "--", "sh", "-c", "sleep 0.2; echo $RAFTLOCK_TOKEN")
 	p.signal(syscall.SIGWINCH)
 	p.signal(syscall.SIGCONT)
-	if out := p.rest(); out != "2\n" {
-		t.Errorf("the command printed %q", out)
-	}
+	p.printsOnly("2\n")
 	p.exits(0)
 }
 
@@ -86,9 +82,7 @@ func TestSuspendedRunBlocksTheQueueForOneTTL(t *testing.T) {
 			}
 			p.signal(c.signal)
 			p.signal(syscall.SIGCONT)
-			if out := p.rest(); out != c.out {
-				t.Errorf("the command printed %q, want %q", out, c.out)
-			}
+			p.printsOnly(c.out)
 			p.exits(c.status)
 		})
 	}

@@ -56,10 +56,7 @@ func typeIn(t *testing.T, socket, script string) *terminal {
 	t.Helper()
 	keys, far := openTerminal(t)
 	defer far.Close()
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	self := testProgram(t)
 	// bash can set argv[0]. With -m, each job gets its own process group, and the
 	// terminal when it is in the foreground.
 	script = fmt.Sprintf("raftlock() { ( exec -a raftlock %q --socket %q \"$@\" ); }\n%s", self, socket, script)

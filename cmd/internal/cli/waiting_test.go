@@ -36,9 +36,7 @@ func TestRunWithoutAnAnswer(t *testing.T) {
 			a, socket := startAgent(t)
 			a.LoseReach(c.reason)
 			p := start(t, socket, append(append([]string{"run"}, c.args...), "a", "--", "echo", "started")...)
-			if out := p.rest(); out != "" {
-				t.Errorf("started: %q", out)
-			}
+			p.printsOnly("")
 			p.exits(75)
 			p.says(c.says)
 			if strings.Contains(p.stderr.String(), "context") {
@@ -172,9 +170,7 @@ func TestRunQueuesAgain(t *testing.T) {
 		a.EndSessions()
 		awaitTimes(t, a, "wait a", 2)
 		a.OtherLeaves("a")
-		if out := p.rest(); out != "started\n" {
-			t.Errorf("the command printed %q", out)
-		}
+		p.printsOnly("started\n")
 		p.exits(0)
 		p.says("queuing again")
 	})
@@ -201,9 +197,7 @@ func TestRunQueuesAgain(t *testing.T) {
 		await(t, a, "grant a 1")
 		a.IgnoreJoins(func(int) bool { return false })
 		a.EndSessions()
-		if out := p.rest(); out != "started\n" {
-			t.Errorf("the command printed %q", out)
-		}
+		p.printsOnly("started\n")
 		p.exits(0)
 	})
 	t.Run("the cluster has forgotten the wait", func(t *testing.T) {

@@ -79,10 +79,7 @@ var hideouts = map[string]string{
 // leads a process group.
 func hide(t *testing.T, socket, script string, flags ...string) *program {
 	t.Helper()
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	self := testProgram(t)
 	p := prepare(t, []string{inPath(t)}, append(append([]string{"--socket", socket, "run"}, flags...),
 		"a", "--", "sh", "-c", "export RAFTLOCK_TEST_HELPER=deaf; "+script, self)...)
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -194,13 +191,9 @@ func TestRunThatCannotJoin(t *testing.T) {
 	await(t, a, "grant a 1")
 	p.stderr.await(300 * time.Millisecond) // time to make the mistake
 	p.signal(syscall.SIGTERM)
-	if out := p.rest(); out != "" {
-		t.Errorf("started: %q", out)
-	}
+	p.printsOnly("")
 	p.exits(143)
-	if want := []string{"release a 1", "end"}; !slices.Equal(tail(a.Events()), want) {
-		t.Errorf("not given back: %q", a.Events())
-	}
+	wantGivenBack(t, a.Events())
 }
 
 // A run whose runner cannot join does not keep the lock from others for ever.
@@ -210,9 +203,7 @@ func TestRunGivesUpJoining(t *testing.T) {
 	a, socket := startAgent(t)
 	a.IgnoreJoins(func(int) bool { return true })
 	p := start(t, socket, "run", "--ttl", "3s", "a", "--", "echo", "started")
-	if out := p.rest(); out != "" {
-		t.Errorf("started: %q", out)
-	}
+	p.printsOnly("")
 	p.exits(75)
 }
 
@@ -225,18 +216,13 @@ func TestRunKilledWhileWaiting(t *testing.T) {
 	await(t, a, "wait a")
 	p.signal(syscall.SIGKILL)
 	await(t, a, "end")
-	if out := p.rest(); out != "" {
-		t.Errorf("started: %q", out)
-	}
+	p.printsOnly("")
 }
 
 // What a failed command leaves behind gets some time under the lock, and is then stopped with a message.
 func TestLeftovers(t *testing.T) {
 	t.Parallel()
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	self := testProgram(t)
 	const worker = `RAFTLOCK_TEST_HELPER=deaf "$0" &`
 	for name, script := range map[string]string{
 		"obedient":      `RAFTLOCK_TEST_HELPER=tick "$0" &`,

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/raftlock/raftlock/agent/daemon/options"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 )
 
 func parse(t *testing.T, environment map[string]string, args ...string) (*flags, *pflag.FlagSet, error) {
@@ -123,11 +124,7 @@ func TestVersion(t *testing.T) {
 
 // The next commands to type are printed only when the agent can answer them.
 func TestDevSaysWhatToTypeOnceItServes(t *testing.T) {
-	dir, err := os.MkdirTemp("", "rl") // a socket's path must be short
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := fakeagent.SocketDir(t)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	read, write := io.Pipe()

@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -77,9 +78,7 @@ func TestARefusalWithinTheLimitDoesNotBlameIt(t *testing.T) {
 // that the agent logs about its program, and how much it has locked.
 func lockingAgent(t *testing.T, setUp string) (line string, locked int) {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "rl") // a socket's path must be short
-	mustWork(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := fakeagent.SocketDir(t)
 	notify, err := net.ListenPacket("unixgram", filepath.Join(dir, "notify"))
 	mustWork(t, err)
 	defer func() { _ = notify.Close() }()

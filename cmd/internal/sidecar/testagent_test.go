@@ -18,6 +18,7 @@ import (
 	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
+	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
@@ -143,9 +144,7 @@ func TestBadFaultCommandsChangeNothing(t *testing.T) {
 }
 
 func TestOtherAgentsAcceptNoFaults(t *testing.T) {
-	dir, err := os.MkdirTemp("", "rl") // a socket's path must be short
-	mustWork(t, err)
-	defer func() { _ = os.RemoveAll(dir) }()
+	dir := fakeagent.SocketDir(t)
 	cmd := exec.Command(os.Args[0], "--dev", "--dev-dir", dir)
 	cmd.Env, cmd.Stdin = append(os.Environ(), asAgent+"=1", "RAFTLOCK_TEST=true"), strings.NewReader(`{"do":"disconnect"}`+"\n")
 	mustWork(t, cmd.Start())

@@ -11,16 +11,19 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// Socket returns a path for a socket. One in t.TempDir would contain the test's name, and could be too long.
-func Socket(t testing.TB) string {
+// SocketDir returns a temporary directory for sockets. t.TempDir contains the test's name, and can be too long.
+func SocketDir(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "rl")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	return filepath.Join(dir, "agent.sock")
+	return dir
 }
+
+// Socket returns a path in a new SocketDir.
+func Socket(t testing.TB) string { return filepath.Join(SocketDir(t), "agent.sock") }
 
 // Serve serves an Agent, or a test's own answers, until the test ends or stop is called.
 func Serve(t testing.TB, socket string, agent api.RaftLockServer) (stop func()) {

@@ -70,9 +70,7 @@ func (w *world) observe(m *sim.Member, faults []fault) observation {
 // render passes the statuses through the CLI, and returns all results as text. The CLI needs a real socket, and so
 // cannot run on virtual time.
 func (o observation) render(t *testing.T) string {
-	dir, err := os.MkdirTemp("", "rl") // the path of t.TempDir is too long for a socket
-	must(t, err)
-	defer os.RemoveAll(dir)
+	dir := fakeagent.SocketDir(t)
 	a, err := fakeagent.Listen(filepath.Join(dir, "socket"))
 	must(t, err)
 	defer a.Close()
