@@ -1,7 +1,9 @@
 package com.github.raftlock;
 
 import java.util.Collection;
+import java.util.List;
 import java.util.Map;
+import java.util.Queue;
 import java.util.Set;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Future;
@@ -80,8 +82,10 @@ enum ResultKind {
 
   private static ResultKind classify(Class<?> type) {
     Set<String> names = ancestry(type).map(Class::getName).collect(Collectors.toSet());
+    // A queue has work for somebody else, who may need the lock.
+    boolean queue = Queue.class.isAssignableFrom(type) && !List.class.isAssignableFrom(type);
     boolean collection =
-        Collection.class.isAssignableFrom(type) || Map.class.isAssignableFrom(type);
+        Collection.class.isAssignableFrom(type) && !queue || Map.class.isAssignableFrom(type);
     boolean filled =
         type.getClassLoader() == null
             || type.getName().startsWith("kotlin.collections.")

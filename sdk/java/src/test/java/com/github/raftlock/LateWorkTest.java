@@ -109,7 +109,6 @@ class LateWorkTest {
             future -> new Object[] {null, future},
             future -> Map.of("key", future),
             future -> Map.of("key", future).values(),
-            future -> new ArrayDeque<>(List.of(future)),
             future -> new ArrayList<>(List.of(future)) {},
             future -> {
               FutureTask<Object> task = new FutureTask<>(future::get);
@@ -196,6 +195,12 @@ class LateWorkTest {
       assertRefused(result);
     }
     assertFalse(ran.get());
+  }
+
+  @Test
+  void queueOfPendingWorkIsReturnedAtOnce() throws Exception {
+    Object queue = new ArrayDeque<>(List.of(new CompletableFuture<>()));
+    assertSame(queue, locked(queue));
   }
 
   @Test
