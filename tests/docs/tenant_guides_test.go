@@ -56,7 +56,7 @@ func (s *tenantSite) setUp() {
 }
 
 func (s *tenantSite) setUpSidecar(h *siteHost, tenant string) {
-	p := newProcedure(s.t, tenantsPage, "Set up the team's sidecars", s.values)
+	p := newProcedure(s.t, tenantsPage, "Set up the team's agents", s.values)
 	h.sees(strings.ReplaceAll(p.next("sh").text, "shop", tenant), "")
 	h.add("sidecar.yaml", p.yaml())
 	h.start()
