@@ -15,6 +15,14 @@ from raftlock._log import log
 _ONE_FOR_ALL = "lambda *args, **kwargs: {!r}"
 
 
+def _in_lambda(parameter: inspect.Parameter) -> inspect.Parameter:
+    """Return a parameter as a lambda can have it: without its type, and with a default that can be typed."""
+    default = parameter.default
+    if default is not parameter.empty and not isinstance(default, str | int | float):
+        default = None
+    return parameter.replace(annotation=parameter.empty, default=default)
+
+
 class JobName:
     """The name of one job's lock: a text, or a function of the job's arguments.
 
@@ -37,7 +45,7 @@ class JobName:
             if it.kind not in (it.VAR_POSITIONAL, it.VAR_KEYWORD) and it.name not in bound
         ]
         if named and isinstance(name, str):
-            header = str(inspect.Signature([it.replace(annotation=it.empty) for it in parameters]))[1:-1]
+            header = str(inspect.Signature([_in_lambda(it) for it in parameters]))[1:-1]
             each = "/".join([name.replace("{", "{{").replace("}", "}}"), *(f"{{{it}}}" for it in named)])
             raise TypeError(
                 f"scheduled: the job {name!r} has parameters ({', '.join(named)}), so its name must be a"

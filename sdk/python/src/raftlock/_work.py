@@ -59,7 +59,10 @@ def current_lock() -> Lock:
             store.write(data, token=raftlock.current_lock().token)
 
     It also works in the job's asyncio tasks and in asyncio.to_thread. Pass the handle to other threads
-    yourself. It is a Lock in async code too: token, valid and extend do not block.
+    yourself. Where threads inherit their context, do that in a pool's task that runs its own event loop too,
+    because asyncio.to_thread would there find the lock of the job that started the pool's thread.
+
+    It is a Lock in async code too: token, valid and extend do not block.
 
     Raises NotHeldError anywhere else.
     """
