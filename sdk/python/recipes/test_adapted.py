@@ -1,6 +1,6 @@
 """The manual's recipes with other numbers, and with instances that start late, restart or wait for an agent.
 
-"make release-check STEPS=clients" runs this. The scenarios mostly wait, so all of them run at once.
+The release check runs this. The scenarios mostly wait, so all of them run at once.
 """
 
 import contextlib

@@ -1,6 +1,6 @@
 """The recipe for Celery in an application that has other jobs, on real brokers.
 
-"make release-check STEPS=clients" runs this. It needs redis-server, rabbitmq-server and epmd on the PATH, and in
+The release check runs this. It needs redis-server, rabbitmq-server and epmd on the PATH, and in
 RAFTLOCK_OLDEST_CELERY a Python with the oldest Celery that the manual names.
 """
 

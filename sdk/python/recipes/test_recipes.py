@@ -1,6 +1,6 @@
 """The manual's recipes in their real frameworks, through an outage, a revocation and a shutdown.
 
-"make release-check STEPS=clients" runs this. Each recipe runs on two hosts, which are processes that share an agent.
+The release check runs this. Each recipe runs on two hosts, which are processes that share an agent.
 """
 
 import contextlib

@@ -155,7 +155,7 @@ def test_the_largest_answer(call: Call) -> None:
 def test_the_largest_locks_on_a_real_agent(client: raftlock.Client) -> None:
     """The requests and the list each fill the flow-control windows several times."""
     metadata = {"k": "v" * (METADATA_BYTES_MAX - 1)}
-    length = NAME_BYTES_MAX - 16  # under make release-check STEPS=clients, the tenant's prefix counts too
+    length = NAME_BYTES_MAX - 16  # through a tenant's agent, the tenant's prefix counts too
     names = [f"largest/{n:03}".ljust(length, "x") for n in range(150)]
     with contextlib.ExitStack() as held:
         for name in names:
