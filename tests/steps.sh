@@ -127,7 +127,7 @@ release_clients() {
 	PYTHONPATH=$PWD/sdk/python/src RAFTLOCK_OLDEST_CELERY=$PWD/.bin/python-celery/bin/python pytest_in python-recipes sdk/python/recipes
 	tools/runtimes.sh
 
-	# The clients' own tests again, through a tenant's sidecar.
+	# The clients' own tests again, through a tenant's agent.
 	go build -o .bin/tenant/raftlock-sidecar ./tests/tenant/standin
 	cp bin/raftlock .bin/tenant
 	cp bin/raftlock-sidecar .bin/tenant/raftlock-sidecar.real

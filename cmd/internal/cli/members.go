@@ -42,7 +42,7 @@ versions (if they differ), --prefer-leader and machines (if set) come last.
 			})
 		},
 	})
-	cmd.Flags().StringVar(&tenant, "tenant", "", "list this tenant's connected sidecars instead; needs a leader and the admin socket")
+	cmd.Flags().StringVar(&tenant, "tenant", "", "list this tenant's connected agents instead; needs a leader and the admin socket")
 	a.addSocketFlag(cmd.Flags())
 	return cmd
 }

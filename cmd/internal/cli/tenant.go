@@ -28,7 +28,7 @@ func newTenant() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tenant",
 		Short: "Create tenants' login tokens, and the servers' certificate",
-		Long: `A tenant is a team whose sidecars have no cluster key, and get only its own locks. These
+		Long: `A tenant is a team whose agents have no cluster key, and get only its own locks. These
 commands need no agent, and never replace a file.`,
 		Example: `  raftlock tenant cert tenants.crt tenants.key
   raftlock tenant token shop.token`,
@@ -38,7 +38,7 @@ commands need no agent, and never replace a file.`,
 	cmd.AddCommand(&cobra.Command{
 		Use:   "token FILE",
 		Short: "Create a login token, and print its hash",
-		Long: `Writes a new login token to FILE, which is the --token-file of the tenant's sidecars. Prints the
+		Long: `Writes a new login token to FILE, which is the --token-file of the tenant's agents. Prints the
 hash to list in the servers' tenants file. FILE must not exist.`,
 		Example: "  raftlock tenant token shop.token",
 		Args:    cobra.ExactArgs(1),
@@ -49,7 +49,7 @@ hash to list in the servers' tenants file. FILE must not exist.`,
 		Use:   "cert CERT-FILE KEY-FILE",
 		Short: "Create the certificate of the tenants' port, and print its pin",
 		Long: `Writes a self-signed certificate and its private key, which are --tenants-cert and
---tenants-key on all servers. Prints the sidecars' --server-pin. Neither file may exist.`,
+--tenants-key on all servers. Prints those agents' --server-pin. Neither file may exist.`,
 		Example: "  raftlock tenant cert tenants.crt tenants.key",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 2 || args[0] == args[1] {
