@@ -17,6 +17,7 @@ import (
 	"github.com/raftlock/raftlock/internal/briefstatus"
 	"github.com/raftlock/raftlock/internal/errortext"
 	"github.com/raftlock/raftlock/internal/sleep"
+	"github.com/raftlock/raftlock/internal/trylimit"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -236,4 +237,15 @@ func (r *run) held(err error) error {
 		err = fmt.Errorf("lock %q: %w by %s", r.cfg.Lock, raftlock.ErrHeld, holderOf(info))
 	}
 	return fmt.Errorf("%w; the command was not started", err)
+}
+
+// tryLimit returns how long a try with a minimum time may take in all, whatever Reach and Answer allow.
+func (c *Config) tryLimit() (limit time.Duration, limited bool) {
+	return trylimit.Of(c.Terms.AtLeast), c.Try && c.Terms.AtLeast > 0
+}
+
+// reachedTryLimit reports whether the limit of a try has passed.
+func (r *run) reachedTryLimit() bool {
+	limit, limited := r.cfg.tryLimit()
+	return limited && time.Since(r.began) >= limit
 }
