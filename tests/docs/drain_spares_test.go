@@ -1,9 +1,7 @@
 package docs
 
 import (
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -28,30 +26,25 @@ echo finished >> events
 func TestDrainLetsAJobFinish(t *testing.T) {
 	t.Parallel()
 	r := newRivals(t, "busy")
-	said := func(name string) string {
-		text, err := os.ReadFile(filepath.Join(r.dir, name+".log"))
-		r.must(err)
-		return string(text)
-	}
 	r.write("deploy", deployJob)
 	r.sh("raftlock run --hold-at-least 1h busy -- true") // taken, but by no process of this host
 	job := r.start("job", exec.Command("sh", "-c", `exec raftlock run deploy -- "$SHARED/deploy"`))
 	r.awaitEvent("started")
 	drain := r.start("drain", exec.Command("sh", "-c", "exec raftlock admin drain"))
-	r.await("the drain", func() bool { return strings.Contains(said("drain"), "still held") })
+	r.await("the drain", func() bool { return strings.Contains(drain.Log(), "still held") })
 	r.write("drained", "")
 	r.awaitWaiters(2)
 
 	// It starts after the job's waiters, so they have looked for an obstacle too when it has found one.
-	r.start("stranger", exec.Command("sh", "-c", "exec raftlock run other -- true"))
-	r.await("the refusal", func() bool { return strings.Contains(said("stranger"), errortext.Drained) })
+	stranger := r.start("stranger", exec.Command("sh", "-c", "exec raftlock run other -- true"))
+	r.await("the refusal", func() bool { return strings.Contains(stranger.Log(), errortext.Drained) })
 	if got := r.sh("! raftlock acquire other --owner deploy 2>&1"); !strings.Contains(got, errortext.Drained) {
 		t.Errorf("a plain request of another process: %s", got)
 	}
 	r.sh("raftlock admin force-release busy --now --yes")
 	r.wantStatus(0, job, drain)
 	r.wantEvents("started", "finished")
-	if got := said("job"); strings.Contains(got, errortext.Drained) {
+	if got := job.Log(); strings.Contains(got, errortext.Drained) {
 		t.Errorf("the job's waiters blame the drain:\n%s", got)
 	}
 }

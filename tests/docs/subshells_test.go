@@ -3,6 +3,7 @@ package docs
 import (
 	"os/exec"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -31,8 +32,10 @@ func TestHoldInSubshells(t *testing.T) {
 			r.wantStatus(0, job)
 			r.wantEvents("begins", "ends", "begins", "ends")
 			r.await("the release", func() bool { return !r.info().Held })
-			if said := r.sh("grep -v 'waiting for' " + shell + ".log || true"); said != "" {
-				t.Errorf("the script prints %s", said)
+			for line := range strings.Lines(job.Log()) {
+				if !strings.Contains(line, "waiting for") {
+					t.Errorf("the script prints %s", line)
+				}
 			}
 		})
 	}

@@ -74,12 +74,13 @@ type site struct {
 	dir, program string
 	env          []string
 	agents       map[string]*devagent.Member
+	replicas     map[string]*devagent.Process // the latest of each host
 }
 
 func newSite(t *testing.T, program string, env []string) *site {
 	t.Helper()
 	c := devagent.StartCluster(t, devagent.Config{Bin: bin, Voters: 1})
-	s := &site{T: t, dir: c.Dir, program: program, env: env}
+	s := &site{T: t, dir: c.Dir, program: program, env: env, replicas: map[string]*devagent.Process{}}
 	s.agents = map[string]*devagent.Member{"a": c.AddHost(t, "--role", "forwarder"), "b": c.Hosts[0]}
 	must(t, os.WriteFile(s.path("journal"), nil, 0o600))
 	c.AwaitReady(t)
@@ -107,7 +108,8 @@ func (s *site) raftlock(host string, args ...string) string {
 func (s *site) start(host string, env ...string) *devagent.Process {
 	cmd := s.command(host, s.program)
 	cmd.Env = slices.Concat(cmd.Env, s.env, env, []string{"REPLICA=" + host, "JOURNAL=" + s.path("journal")})
-	return devagent.Run(s, cmd)
+	s.replicas[host] = devagent.Run(s, cmd)
+	return s.replicas[host]
 }
 
 // exits waits for the end of a replica, and checks its exit status.
@@ -135,7 +137,7 @@ func (s *site) until(what string, done func() bool) {
 
 func (s *site) logs(host, text string) {
 	s.Helper()
-	s.until(host+" logs "+text, func() bool { return strings.Contains(read(s.T, s.path(host+".log")), text) })
+	s.until(host+" logs "+text, func() bool { return strings.Contains(s.replicas[host].Log(), text) })
 }
 
 // A turn is a time in which only one worker wrote to the journal.
