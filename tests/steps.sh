@@ -7,7 +7,7 @@
 # step run, whichever fails. "marked GROUP" runs the tests that name this group with tests/helpers/needs.
 
 export CGO_ENABLED=0 GOFLAGS="${GOFLAGS:-} -trimpath" RAFTLOCK_SLOW=1
-export RAFTLOCK_PROGRAMS=$PWD/bin RAFTLOCK_PYTHON=$PWD/.bin/python/bin/python PYTHONPYCACHEPREFIX=$PWD/.bin/pycache
+export RAFTLOCK_PYTHON=$PWD/.bin/python/bin/python PYTHONPYCACHEPREFIX=$PWD/.bin/pycache
 export MAVEN_ARGS="${MAVEN_ARGS:-} --ignore-transitive-repositories"
 
 gotest() { go test -vet=off -count=1 -timeout "$TEST_TIMEOUT" "$@"; }
@@ -15,7 +15,13 @@ marked() { tools/marked.sh "$@"; }
 quiet() { grep -Ev '^ *(=== |--- PASS)'; }
 pytest_in() { ".bin/$1/bin/python" -m pytest -p no:cacheprovider "${@:2}"; }
 promise() { gotest -v -tags stepwise ./tests/sim/promise "$@"; }
-all_clients() { make programs python-venv node-driver java-driver; }
+
+# programs [TARGET]... builds bin/ for the step's tests. Otherwise each package builds its own, as a mutant's test must.
+programs() {
+	export RAFTLOCK_PROGRAMS=$PWD/bin
+	make programs "$@"
+}
+all_clients() { programs python-venv node-driver java-driver; }
 
 # has CHECK is false if this host fails a check of tools/host.sh. The report then says so.
 has() { tools/host.sh "$1" 2>/dev/null || ! echo "$1" >>"$RAFTLOCK_LEFT_OUT"; }
@@ -40,13 +46,13 @@ ci_lint() { make --keep-going --jobs=2 --output-sync lint; }
 
 step ci race 15 cc 'always, for the packages with the most goroutines'
 ci_race() {
-	make programs python-venv
+	programs python-venv
 	RAFTLOCK_SCHEDULES=30 race 1 marked race
 }
 
 step ci search 10 cluster 'always, with fixed seeds'
 ci_search() {
-	make programs python-venv
+	programs python-venv
 	promise -depth 2 -limit 1h -seed 1 -schedules 50000 -walk 1h >.bin/promise.log 2>&1 &
 	RAFTLOCK_SEED=${RAFTLOCK_SEED:-1} RAFTLOCK_SCHEDULES=30 marked ci-search -v | quiet
 	wait $!
@@ -61,7 +67,7 @@ ci_long-tests() { make test-slow; }
 step release install 15 root 'first, on a new machine'
 release_install() { .ci/install release; }
 
-step release agents 80 cluster 'after a change to agent, api, cmd, gossip, internal or uds'
+step release agents 80 cluster,python,node,maven 'after a change to agent, api, cmd, gossip, internal or uds'
 release_agents() {
 	all_clients
 	marked agents -p "$((2 * $(nproc)))"
@@ -79,7 +85,7 @@ release_simulation() {
 step release search 90 cluster 'after a change to anything that a guarantee rests on; it draws fresh seeds'
 release_search() {
 	local seed=${RAFTLOCK_SEED:-$SRANDOM} file target
-	make programs python-venv
+	programs python-venv
 	echo "RAFTLOCK_SEED=$seed"
 	RAFTLOCK_SEED=$seed pytest_in python -m search sdk/python/tests
 	RAFTLOCK_SEED=$seed RAPID_SEED=$seed marked search -v | quiet
@@ -89,10 +95,10 @@ release_search() {
 	# Go shortens each interesting input, by default for a minute, and a TLS handshake makes nearly every input seem so.
 	while IFS=': ' read -r file _ target; do
 		gotest -run '^$' -fuzz "^$target\$" -fuzztime 5s -fuzzminimizetime 100x "./${file%/*}"
-	done < <(git grep -oE '^func Fuzz\w+' -- '*_test.go')
+	done < <(grep -rEo --include='*_test.go' --exclude-dir={bin,node_modules,testdata} '^func Fuzz\w+' -- */)
 }
 
-step release mutants 40 - 'after a change to a safety rule, to its test, or to tools'
+step release mutants 50 - 'after a change to a safety rule, to its test, or to tools'
 release_mutants() {
 	make mutants
 	# Nearly every seed notices these rules.
@@ -103,7 +109,7 @@ release_mutants() {
 
 step release race 180 cc 'after a change to code with goroutines'
 release_race() {
-	make programs python-venv
+	programs python-venv
 	race 4 gotest -run . ./{agent,cmd,consensus,gossip,internal,sdk/go,uds,tests/sim,tests/processes}/...
 }
 
@@ -122,9 +128,10 @@ release_clients() {
 		go -C "$module" vet ./...
 		go -C "$module" test -count=1 -timeout "$TEST_TIMEOUT" -tags recipe ./...
 	done
-	export RAFTLOCK_SIDECAR=$PWD/bin/raftlock-sidecar PYTHONWARNINGS='ignore:This process:DeprecationWarning'
+	export PYTHONWARNINGS='ignore:This process:DeprecationWarning'
 	pytest_in python-oldest sdk/python/tests
-	PYTHONPATH=$PWD/sdk/python/src RAFTLOCK_OLDEST_CELERY=$PWD/.bin/python-celery/bin/python pytest_in python-recipes sdk/python/recipes
+	RAFTLOCK_SIDECAR=$PWD/bin/raftlock-sidecar PYTHONPATH=$PWD/sdk/python/src \
+		RAFTLOCK_OLDEST_CELERY=$PWD/.bin/python-celery/bin/python pytest_in python-recipes sdk/python/recipes
 	tools/runtimes.sh
 
 	# The clients' own tests again, through a tenant's agent.
@@ -144,7 +151,7 @@ release_limits() {
 
 step release upgrade 20 python 'after a change to how raftlock run stops, or how a client waits'
 release_upgrade() {
-	make programs python-venv
+	programs python-venv
 	RAFTLOCK_COMPARE=1 marked upgrade -p 1
 }
 
@@ -152,7 +159,7 @@ step release benchmarks 25 python,node,maven 'after a change to tests/bench, or 
 release_benchmarks() {
 	all_clients
 	marked benchmarks
-	RAFTLOCK_SLOW=1 go test -run '^$' -bench . -benchtime 1x ./...
+	go test -run '^$' -bench . -benchtime 1x ./...
 }
 
 step release site 20 python,node,maven 'after a change to docs or site'
@@ -163,7 +170,7 @@ release_site() {
 
 step release packages 55 root,maven 'after a change to deploy, or to a dependency'
 release_packages() {
-	make programs release
+	programs release
 	marked packages
 	go -C tools/release mod tidy -diff
 	go -C deploy/schematest test -count=1 ./...
@@ -183,7 +190,7 @@ release_packages() {
 
 step release platforms 40 - 'after a change to a system call, or to the code for macOS'
 release_platforms() {
-	make programs
+	programs
 	marked platforms
 	marked portable -tags portable
 	tools/vet_macos.sh
@@ -196,12 +203,12 @@ release_platforms() {
 
 step release docker 25 docker 'after a change to the image, to Compose or to docs/containers.md'
 release_docker() {
-	make programs
+	programs
 	tests/docker/run.sh
 }
 
 step release kubernetes 90 kubernetes 'after a change to the chart, the manifests or their guides'
 release_kubernetes() {
-	make programs
+	programs
 	tests/kubernetes/run.sh all
 }
