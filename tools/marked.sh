@@ -6,7 +6,7 @@ set -uo pipefail
 cd "$(dirname "$0")/.." || exit
 
 # A mark belongs to the function above it, and one in TestMain to the package.
-marks=$(git -c safe.directory="$PWD" grep --untracked -E '^func |(Only|Also)(Package)?\([tm], ' -- '*_test.go' ':!*/testdata/*' | awk -v group="\"$1\"" '
+marks=$(grep -rE --include='*_test.go' --exclude-dir={bin,node_modules,testdata} '^func |(Only|Also)(Package)?\([tm], ' -- * | awk -v group="\"$1\"" '
 	{ dir = $0; sub(/\/[^\/]*\.go:.*/, "", dir) }
 	match($0, /:func Test[A-Za-z0-9_]*/) { test = substr($0, RSTART + 6, RLENGTH - 6) }
 	!/:func / && index($0, group) { print "./" dir, test }')
