@@ -210,5 +210,5 @@ release_docker() {
 step release kubernetes 90 kubernetes 'after a change to the chart, the manifests or their guides'
 release_kubernetes() {
 	programs
-	tests/kubernetes/run.sh all
+	tests/kubernetes/run.sh
 }

@@ -58,7 +58,7 @@ func TestNewAddresses(t *testing.T) {
 func TestRollingUpdate(t *testing.T) {
 	s := newSite(t, "test-update")
 	s.install()
-	s.startWorkers(3, updateTTL())
+	s.startWorkers(3, defaultTTL)
 	s.sh("k rollout restart statefulset raftlock; k rollout status statefulset raftlock --timeout 5m")
 	s.noLockWasLost()
 }

@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests in a real Kubernetes. The programs must be in bin/ ("make programs").
 #
-#   run.sh short           the page's installation and a rolling update
-#   run.sh all [FLAG...]   every test; the flags are those of a test binary, such as -test.run=Upgrade
+#   run.sh [FLAG...]   the flags are those of a test binary, such as -test.run=Upgrade
 #
 # It starts a throw-away cluster (cluster.sh), and exits with 69 if this host cannot. To use another
 # cluster on this machine, name its context and a command that loads an image archive:
@@ -15,12 +14,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-readonly here=tests/kubernetes go=${GO:-go} form=${1:-}
-case $form in
-short) flags=('-test.run=^(TestPage|TestRollingUpdate)$' -test.short) ;;
-all) flags=("${@:2}") ;;
-*) sed -n '4,5s/^# *//p' "$0" >&2 && exit 64 ;;
-esac
+readonly here=tests/kubernetes go=${GO:-go}
 
 export CGO_ENABLED=0 PATH=$PWD/bin:$PWD/.bin/kubernetes/bin:$PATH
 work=$(mktemp -d /tmp/kubernetes.XXXXXX) # short, because it holds sockets
@@ -55,8 +49,6 @@ image shell raftlock-worker:latest "$work/worker"
 image shell raftlock-shop:1.0 bin/raftlock $here/testdata/shop/*
 image agent raftlock:latest bin
 image agent "raftlock:$(awk '/^## / { print $2; exit }' CHANGELOG.md)" bin
-if [[ $form == all ]]; then
-	previous=$(awk 'END { print $1 }' tests/released/releases.txt) # the tests upgrade from it
-	image agent "raftlock:$previous" "$("$go" run ./tests/released/cmd/build)"
-fi
-"${enter[@]}" env -C $here "$work/tests" -test.v -test.parallel=3 -test.timeout=80m "${flags[@]}"
+previous=$(awk 'END { print $1 }' tests/released/releases.txt) # the tests upgrade from it
+image agent "raftlock:$previous" "$("$go" run ./tests/released/cmd/build)"
+"${enter[@]}" env -C $here "$work/tests" -test.v -test.parallel=3 -test.timeout=80m "$@"

@@ -8,20 +8,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 )
 
 // defaultTTL is that of the SDKs.
 const defaultTTL = 10 * time.Second
-
-// updateTTL is the TTL with which workers have to survive an update of the voters.
-func updateTTL() time.Duration {
-	if testing.Short() {
-		return patience // a machine that stands still must not fail the test
-	}
-	return defaultTTL
-}
 
 // workers selects the workers' pods.
 const workers = "-l app.kubernetes.io/name=worker"
@@ -60,7 +51,7 @@ func (s *site) startWorkers(count int, ttl time.Duration) {
 func (s *site) labelWorkers(namespace string, count int, flags ...string) {
 	s.Helper()
 	s.workersIn = append(s.workersIn, namespace)
-	s.write("workers.yaml", fmt.Sprintf(workerManifest, count, strings.Join(append(flags, "-ttl="+updateTTL().String()), ", ")))
+	s.write("workers.yaml", fmt.Sprintf(workerManifest, count, strings.Join(append(flags, "-ttl="+defaultTTL.String()), ", ")))
 	s.sh("kubectl -n " + namespace + " apply -f workers.yaml")
 }
 
