@@ -11,13 +11,6 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// plainWait returns a request of the owner "o" that waits for a lock.
-func (s *sidecar) plainWait(lock, requestID string) *command.Command {
-	c := s.plain(lock)
-	c.GetPlainAcquire().RequestId = requestID
-	return c
-}
-
 // soleTake returns an acquire of the lock "x" by the owner "o".
 func soleTake(acquire byte, requestID string, mode command.Mode) *command.Command {
 	id := [command.AcquireIDBytes]byte{acquire}
@@ -33,14 +26,6 @@ func soleTake(acquire byte, requestID string, mode command.Mode) *command.Comman
 
 func (v *voter) raiseToSafeDefaults() {
 	v.apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: command.VersionSafeDefaults}}})
-}
-
-// acquireAs sends a plain acquire as an agent of this release does.
-func (s *sidecar) acquireAs(acquire byte, c *command.Command) *command.Result {
-	id := [command.AcquireIDBytes]byte{acquire}
-	s.lastID++
-	s.up <- []*link.Up{{Frame: &linkpb.Up_Propose{Propose: &linkpb.Propose{Id: s.lastID, Command: c, AcquireId: id[:]}}}}
-	return s.result(s.lastID)
 }
 
 func TestWaitBehindItsOwnerCostsNoEntry(t *testing.T) {

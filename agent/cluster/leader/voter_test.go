@@ -28,7 +28,6 @@ type voter struct {
 	clock   func() time.Duration
 	changes *watch.Replica
 	elected chan *Leader
-	logger  *slog.Logger // for the next leader
 
 	node   *consensus.Node
 	leader *Leader
@@ -68,7 +67,6 @@ func (v *voter) audit(e guard.Event) {
 func newVoter(t testing.TB) *voter {
 	v := &voter{t: t, net: rafttest.NewNetwork(), clock: sinceStart(), changes: watch.NewReplica(), elected: make(chan *Leader, 1)}
 	v.edit(tenant("shop"), tenant("bank"))
-	v.logger = slog.New(slog.DiscardHandler)
 	disk := rafttest.NewDisk()
 	v.cfg = consensus.DefaultConfig()
 	v.cfg.FirstTokens = consensus.TokensFromOne
@@ -77,7 +75,7 @@ func newVoter(t testing.TB) *voter {
 	v.cfg.Asker, v.cfg.Changes = struct{ consensus.Asker }{}, v.changes
 	v.cfg.Lead = func(l *consensus.Leadership, s *fsm.State) consensus.Leader {
 		count := func(holds int) { v.holdsExpired.Add(int64(holds)) }
-		x := Start(Config{Leadership: l, Clock: v.clock, Changes: v.changes, Audit: v.audit, Tenants: v.entries, HoldsExpired: count, Log: v.logger}, s)
+		x := Start(Config{Leadership: l, Clock: v.clock, Changes: v.changes, Audit: v.audit, Tenants: v.entries, HoldsExpired: count, Log: slog.New(slog.DiscardHandler)}, s)
 		v.elected <- x
 		return deposable{x}
 	}
