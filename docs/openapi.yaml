@@ -309,6 +309,9 @@ components:
     User:
       description: Who took the lock or waits for it, and on which agent, as `uid:1000@web-1`, or `http@web-1` over TCP. The caller cannot choose it.
       type: string
+    Command:
+      type: string
+      description: The first 64 bytes of `command` in the request's metadata, or else the program name of its session. Absent for another tenant's.
     EventID:
       type: string
       pattern: '^[0-9]{1,19}-[0-9]{1,19}$'
@@ -442,6 +445,8 @@ components:
             agent: &agent {type: string, description: The agent of the session. Absent for plain locks.}
             session: &session {type: string, description: The session's ID. Absent for plain locks.}
             user: {$ref: "#/components/schemas/User"}
+            pid: {type: integer, description: "The id of the process that opened the holder's session, as its agent sees it. Absent if unknown."}
+            command: {$ref: "#/components/schemas/Command"}
             waiters: {type: integer, description: The length of the queue.}
             revoked: {type: boolean, description: "Force-released, but not yet given up."}
             metadata: {$ref: "#/components/schemas/Metadata"}
@@ -492,6 +497,7 @@ components:
             waits_for_owner: {type: string, description: The holder of `waits_for`.}
             permits: {type: integer, description: "How many permits this holder has asked for. Absent for another tenant's holder."}
             user: {$ref: "#/components/schemas/User"}
+            command: {$ref: "#/components/schemas/Command"}
     Waiter:
       type: object
       required: [owner, priority]
@@ -509,7 +515,7 @@ components:
           description: How long it has waited at least. The time before the last election is not counted. Absent in stale reads.
         user: {$ref: "#/components/schemas/User"}
         pid: {type: integer, description: "As for a holder. Without a session, it is `pid` in the request's metadata. Absent if unknown."}
-        command: {type: string, description: "The first 64 bytes of `command` in the request's metadata."}
+        command: {$ref: "#/components/schemas/Command"}
 
     Event:
       type: object

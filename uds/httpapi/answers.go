@@ -55,6 +55,8 @@ type readLock struct {
 	Agent     string            `json:"agent,omitempty"`
 	Session   string            `json:"session,omitempty"`
 	User      string            `json:"user,omitempty"`
+	PID       int32             `json:"pid,omitempty"`
+	Command   string            `json:"command,omitempty"`
 	Waiters   uint64            `json:"waiters"`
 	Revoked   bool              `json:"revoked"`
 	Metadata  map[string]string `json:"metadata"`
@@ -66,8 +68,8 @@ type readLock struct {
 	Queue   []waiter     `json:"queue,omitempty"`
 }
 
-// lockHolder is a holder in the answer to a read. The fields other than holder, User and Permits
-// are set only with people=true.
+// lockHolder is a holder in the answer to a read. The fields other than holder, User, Permits
+// and Command are set only with people=true.
 type lockHolder struct {
 	holder
 	// Process says whether the holder's process lives.
@@ -84,6 +86,7 @@ type lockHolder struct {
 	User          string `json:"user,omitempty"`
 	// Permits is how many permits the holder has asked for.
 	Permits uint32 `json:"permits,omitempty"`
+	Command string `json:"command,omitempty"`
 }
 
 // waiter is a request in the queue of a lock.
@@ -110,6 +113,7 @@ func (h *Handler) readLock(l *api.LockInfo) readLock {
 		},
 		Agent: l.GetHolder().GetAgent(), Session: hex.EncodeToString(l.GetHolder().GetSession()),
 		Waiters: l.GetWaiters(), Revoked: l.GetRevoked(), Metadata: l.GetMetadata(), User: l.GetHolder().GetUser(),
+		PID: l.GetHolder().GetPid(), Command: l.GetHolder().GetCommand(),
 	}
 	if out.Metadata == nil {
 		out.Metadata = map[string]string{}
@@ -119,7 +123,7 @@ func (h *Handler) readLock(l *api.LockInfo) readLock {
 		one := lockHolder{holder: holder{
 			Owner: h.GetOwner(), Version: h.GetToken(), Agent: h.GetAgent(), Session: hex.EncodeToString(h.GetSession()),
 			Permit: permitOf(l.GetMode(), h.GetPermit()),
-		}, WaitsFor: h.GetWaitsFor(), WaitsForOwner: h.GetWaitsForOwner(), User: h.GetUser(), PID: h.GetPid(), Permits: h.GetPermits()}
+		}, WaitsFor: h.GetWaitsFor(), WaitsForOwner: h.GetWaitsForOwner(), User: h.GetUser(), PID: h.GetPid(), Permits: h.GetPermits(), Command: h.GetCommand()}
 		if h.GetProcess() != api.Process_PROCESS_UNSPECIFIED {
 			one.Process = strings.ToLower(strings.TrimPrefix(h.GetProcess().String(), "PROCESS_"))
 		}

@@ -732,8 +732,7 @@ type Waiter struct {
 	WaitedNanos uint64 `protobuf:"varint,8,opt,name=waited_nanos,json=waitedNanos,proto3" json:"waited_nanos,omitempty"`
 	// The waiter's process id, as in Holder. Without a session, it is the value of "pid" in the request's metadata.
 	Pid int32 `protobuf:"varint,9,opt,name=pid,proto3" json:"pid,omitempty"`
-	// The first 64 bytes of the value of "command" in the request's metadata, which raftlock run and
-	// raftlock hold set. Empty if the waiter is not of the tenant that asks.
+	// As in Holder.
 	Command       string `protobuf:"bytes,10,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -869,12 +868,17 @@ type Holder struct {
 	// If held_nanos is 0: how long the lock has been held with this token at least. The time before the
 	// last election is not counted. 0 in stale reads.
 	HeldAtLeastNanos uint64 `protobuf:"varint,12,opt,name=held_at_least_nanos,json=heldAtLeastNanos,proto3" json:"held_at_least_nanos,omitempty"`
-	// The holder's process id, as its agent sees it. Set only if the request's field people is true. 0: the
-	// lock has no session, the agent does not see the process, or it is not of the tenant that asks.
+	// The holder's process id, as its agent sees it. Set in LockInfo.holder, and in held_by if the
+	// request's field people is true. 0: the lock has no session, the agent does not see the process,
+	// or it is not of the tenant that asks.
 	Pid int32 `protobuf:"varint,13,opt,name=pid,proto3" json:"pid,omitempty"`
 	// How many permits this holder has asked for. Set only in LockInfo. 0: the lock has no permits, or the holder
 	// is not of the tenant that asks.
-	Permits       uint32 `protobuf:"varint,14,opt,name=permits,proto3" json:"permits,omitempty"`
+	Permits uint32 `protobuf:"varint,14,opt,name=permits,proto3" json:"permits,omitempty"`
+	// The program: the first 64 bytes of the value of "command" in the request's metadata, which
+	// raftlock run and raftlock hold set, or else the session's program_name. Set only in LockInfo.
+	// Empty if there is neither, or if the holder is not of the tenant that asks.
+	Command       string `protobuf:"bytes,15,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1005,6 +1009,13 @@ func (x *Holder) GetPermits() uint32 {
 		return x.Permits
 	}
 	return 0
+}
+
+func (x *Holder) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
 }
 
 // ListRequest requests a page of the locks that have holders or waiters, sorted by name. A lock
@@ -2677,7 +2688,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\fwaited_nanos\x18\b \x01(\x04R\vwaitedNanos\x12\x10\n" +
 	"\x03pid\x18\t \x01(\x05R\x03pid\x12\x18\n" +
 	"\acommand\x18\n" +
-	" \x01(\tR\acommand\"\xc3\x03\n" +
+	" \x01(\tR\acommand\"\xdd\x03\n" +
 	"\x06Holder\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
@@ -2694,7 +2705,8 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\x04user\x18\v \x01(\tR\x04user\x12-\n" +
 	"\x13held_at_least_nanos\x18\f \x01(\x04R\x10heldAtLeastNanos\x12\x10\n" +
 	"\x03pid\x18\r \x01(\x05R\x03pid\x12\x18\n" +
-	"\apermits\x18\x0e \x01(\rR\apermitsB\x13\n" +
+	"\apermits\x18\x0e \x01(\rR\apermits\x12\x18\n" +
+	"\acommand\x18\x0f \x01(\tR\acommandB\x13\n" +
 	"\x11_lease_left_nanos\"\x89\x03\n" +
 	"\vListRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x18\n" +

@@ -531,7 +531,11 @@ type SessionRequest struct {
 	Request isSessionRequest_Request `protobuf_oneof:"request"`
 	// The trace context of a request that has a sequence number. Optional; ignored if it is
 	// malformed.
-	Trace         *Trace `protobuf:"bytes,13,opt,name=trace,proto3" json:"trace,omitempty"`
+	Trace *Trace `protobuf:"bytes,13,opt,name=trace,proto3" json:"trace,omitempty"`
+	// The name of the client's program, which reads and spans show as command. Optional; send it with
+	// Open and with each Resume. The session keeps its first name, which decides no access. The agent
+	// drops what is not printable UTF-8, and cuts the rest to 64 bytes.
+	ProgramName   []byte `protobuf:"bytes,18,opt,name=program_name,json=programName,proto3" json:"program_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -716,6 +720,13 @@ func (x *SessionRequest) GetSetMinimum() *SetMinimum {
 func (x *SessionRequest) GetTrace() *Trace {
 	if x != nil {
 		return x.Trace
+	}
+	return nil
+}
+
+func (x *SessionRequest) GetProgramName() []byte {
+	if x != nil {
+		return x.ProgramName
 	}
 	return nil
 }
@@ -2721,7 +2732,7 @@ const file_api_raftlock_v1_session_proto_rawDesc = "" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1f\n" +
 	"\vleast_nanos\x18\x03 \x01(\x04R\n" +
 	"leastNanos\x12\x16\n" +
-	"\x06number\x18\x04 \x01(\x04R\x06number\"\x94\x06\n" +
+	"\x06number\x18\x04 \x01(\x04R\x06number\"\xb7\x06\n" +
 	"\x0eSessionRequest\x12\x19\n" +
 	"\back_mark\x18\x01 \x01(\x04R\aackMark\x12\x1b\n" +
 	"\tack_above\x18\x02 \x03(\x04R\backAbove\x12'\n" +
@@ -2741,7 +2752,8 @@ const file_api_raftlock_v1_session_proto_rawDesc = "" +
 	"\bdescribe\x18\x10 \x01(\v2\x15.raftlock.v1.DescribeH\x00R\bdescribe\x12:\n" +
 	"\vset_minimum\x18\x11 \x01(\v2\x17.raftlock.v1.SetMinimumH\x00R\n" +
 	"setMinimum\x12(\n" +
-	"\x05trace\x18\r \x01(\v2\x12.raftlock.v1.TraceR\x05traceB\t\n" +
+	"\x05trace\x18\r \x01(\v2\x12.raftlock.v1.TraceR\x05trace\x12!\n" +
+	"\fprogram_name\x18\x12 \x01(\fR\vprogramNameB\t\n" +
 	"\arequest\"i\n" +
 	"\x05Terms\x12%\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x11.raftlock.v1.ModeR\x04mode\x12\x18\n" +

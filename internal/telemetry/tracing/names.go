@@ -76,8 +76,10 @@ const (
 	// HolderPID and HolderCommand are absent unless a read would show them.
 	HolderPID     = attribute.Key(key.SpanHolder + ".pid")
 	HolderCommand = attribute.Key(key.SpanHolder + ".command")
-	// PID is the process of a session that acquires. It is absent unless a read would show it.
-	PID = attribute.Key(key.SpanPrefix + "pid")
+	// PID and Command are the process and the program of a session that acquires. They are absent
+	// unless a read would show them.
+	PID     = attribute.Key(key.SpanPrefix + "pid")
+	Command = attribute.Key(key.SpanPrefix + "command")
 	// Request is "acquire", "release" or "set_ttl".
 	Request = attribute.Key(key.SpanPrefix + "request")
 	// Link is an attribute of a span link that says what the link points to. Its only value is

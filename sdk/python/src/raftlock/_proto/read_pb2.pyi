@@ -130,8 +130,9 @@ class GetSeveralResponse(_message.Message):
     def __init__(self, results: _Optional[_Iterable[_Union[GetResult, _Mapping]]] = ...) -> None: ...
 
 class Holder(_message.Message):
-    __slots__ = ["agent", "held_at_least_nanos", "held_nanos", "lease_left_nanos", "owner", "permit", "permits", "pid", "process", "session", "token", "user", "waits_for", "waits_for_owner"]
+    __slots__ = ["agent", "command", "held_at_least_nanos", "held_nanos", "lease_left_nanos", "owner", "permit", "permits", "pid", "process", "session", "token", "user", "waits_for", "waits_for_owner"]
     AGENT_FIELD_NUMBER: _ClassVar[int]
+    COMMAND_FIELD_NUMBER: _ClassVar[int]
     HELD_AT_LEAST_NANOS_FIELD_NUMBER: _ClassVar[int]
     HELD_NANOS_FIELD_NUMBER: _ClassVar[int]
     LEASE_LEFT_NANOS_FIELD_NUMBER: _ClassVar[int]
@@ -146,6 +147,7 @@ class Holder(_message.Message):
     WAITS_FOR_FIELD_NUMBER: _ClassVar[int]
     WAITS_FOR_OWNER_FIELD_NUMBER: _ClassVar[int]
     agent: str
+    command: str
     held_at_least_nanos: int
     held_nanos: int
     lease_left_nanos: int
@@ -159,7 +161,7 @@ class Holder(_message.Message):
     user: str
     waits_for: str
     waits_for_owner: str
-    def __init__(self, session: _Optional[bytes] = ..., owner: _Optional[str] = ..., agent: _Optional[str] = ..., token: _Optional[int] = ..., permit: _Optional[int] = ..., waits_for: _Optional[str] = ..., waits_for_owner: _Optional[str] = ..., process: _Optional[_Union[Process, str]] = ..., lease_left_nanos: _Optional[int] = ..., held_nanos: _Optional[int] = ..., user: _Optional[str] = ..., held_at_least_nanos: _Optional[int] = ..., pid: _Optional[int] = ..., permits: _Optional[int] = ...) -> None: ...
+    def __init__(self, session: _Optional[bytes] = ..., owner: _Optional[str] = ..., agent: _Optional[str] = ..., token: _Optional[int] = ..., permit: _Optional[int] = ..., waits_for: _Optional[str] = ..., waits_for_owner: _Optional[str] = ..., process: _Optional[_Union[Process, str]] = ..., lease_left_nanos: _Optional[int] = ..., held_nanos: _Optional[int] = ..., user: _Optional[str] = ..., held_at_least_nanos: _Optional[int] = ..., pid: _Optional[int] = ..., permits: _Optional[int] = ..., command: _Optional[str] = ...) -> None: ...
 
 class Key(_message.Message):
     __slots__ = ["id", "missing"]

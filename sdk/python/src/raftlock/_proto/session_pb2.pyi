@@ -290,7 +290,7 @@ class Resume(_message.Message):
     def __init__(self, session: _Optional[bytes] = ..., secret: _Optional[bytes] = ..., seq: _Optional[int] = ..., clock_nanos: _Optional[int] = ..., ttl_nanos: _Optional[int] = ..., deadline_nanos: _Optional[int] = ..., long_lists: bool = ..., process_key: _Optional[bytes] = ...) -> None: ...
 
 class SessionRequest(_message.Message):
-    __slots__ = ["ack_above", "ack_mark", "acquire", "beat", "cancel", "convert", "describe", "end", "join", "open", "reconcile", "release", "resume", "set_minimum", "set_ttl", "take", "trace"]
+    __slots__ = ["ack_above", "ack_mark", "acquire", "beat", "cancel", "convert", "describe", "end", "join", "open", "program_name", "reconcile", "release", "resume", "set_minimum", "set_ttl", "take", "trace"]
     ACK_ABOVE_FIELD_NUMBER: _ClassVar[int]
     ACK_MARK_FIELD_NUMBER: _ClassVar[int]
     ACQUIRE_FIELD_NUMBER: _ClassVar[int]
@@ -301,6 +301,7 @@ class SessionRequest(_message.Message):
     END_FIELD_NUMBER: _ClassVar[int]
     JOIN_FIELD_NUMBER: _ClassVar[int]
     OPEN_FIELD_NUMBER: _ClassVar[int]
+    PROGRAM_NAME_FIELD_NUMBER: _ClassVar[int]
     RECONCILE_FIELD_NUMBER: _ClassVar[int]
     RELEASE_FIELD_NUMBER: _ClassVar[int]
     RESUME_FIELD_NUMBER: _ClassVar[int]
@@ -318,6 +319,7 @@ class SessionRequest(_message.Message):
     end: End
     join: Join
     open: Open
+    program_name: bytes
     reconcile: Reconcile
     release: Release
     resume: Resume
@@ -325,7 +327,7 @@ class SessionRequest(_message.Message):
     set_ttl: SetTTL
     take: Take
     trace: Trace
-    def __init__(self, ack_mark: _Optional[int] = ..., ack_above: _Optional[_Iterable[int]] = ..., open: _Optional[_Union[Open, _Mapping]] = ..., resume: _Optional[_Union[Resume, _Mapping]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., acquire: _Optional[_Union[Acquire, _Mapping]] = ..., cancel: _Optional[_Union[Cancel, _Mapping]] = ..., release: _Optional[_Union[Release, _Mapping]] = ..., set_ttl: _Optional[_Union[SetTTL, _Mapping]] = ..., reconcile: _Optional[_Union[Reconcile, _Mapping]] = ..., end: _Optional[_Union[End, _Mapping]] = ..., join: _Optional[_Union[Join, _Mapping]] = ..., take: _Optional[_Union[Take, _Mapping]] = ..., convert: _Optional[_Union[Convert, _Mapping]] = ..., describe: _Optional[_Union[Describe, _Mapping]] = ..., set_minimum: _Optional[_Union[SetMinimum, _Mapping]] = ..., trace: _Optional[_Union[Trace, _Mapping]] = ...) -> None: ...
+    def __init__(self, ack_mark: _Optional[int] = ..., ack_above: _Optional[_Iterable[int]] = ..., open: _Optional[_Union[Open, _Mapping]] = ..., resume: _Optional[_Union[Resume, _Mapping]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., acquire: _Optional[_Union[Acquire, _Mapping]] = ..., cancel: _Optional[_Union[Cancel, _Mapping]] = ..., release: _Optional[_Union[Release, _Mapping]] = ..., set_ttl: _Optional[_Union[SetTTL, _Mapping]] = ..., reconcile: _Optional[_Union[Reconcile, _Mapping]] = ..., end: _Optional[_Union[End, _Mapping]] = ..., join: _Optional[_Union[Join, _Mapping]] = ..., take: _Optional[_Union[Take, _Mapping]] = ..., convert: _Optional[_Union[Convert, _Mapping]] = ..., describe: _Optional[_Union[Describe, _Mapping]] = ..., set_minimum: _Optional[_Union[SetMinimum, _Mapping]] = ..., trace: _Optional[_Union[Trace, _Mapping]] = ..., program_name: _Optional[bytes] = ...) -> None: ...
 
 class SessionResponse(_message.Message):
     __slots__ = ["answer", "attached", "converted", "ended", "lease", "reach", "reconciled", "update"]
