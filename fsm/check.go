@@ -263,6 +263,9 @@ func (c *checker) client(sess *session) {
 		SecretHash: sess.secretHash[:], Agent: &command.Agent{Name: sess.agent, Incarnation: sess.incarnation},
 		TtlNanos: sess.ttl, Identity: sess.identity,
 	}}}) != "", "I7: session %x has an invalid id, agent, TTL or identity", sess.id)
+	named := &command.Command{Session: sess.id[:], Kind: &command.Command_SetProgram{SetProgram: &command.SetProgram{Name: sess.program}}}
+	c.okUnless(sess.program != "" && (c.s.version < command.VersionProgram || command.Valid(named) != ""),
+		"I7: session %x has an invalid program name at cluster version %d", sess.id, c.s.version)
 	ids := map[uint64]bool{}
 	for _, p := range sess.processes {
 		c.okUnless(ids[p.ID], "session %x lists process %d twice", sess.id, p.ID)

@@ -72,6 +72,8 @@ func appendSession(b []byte, sess *session) []byte {
 			return append(appendUvarints(b, sess.renewedAt), sess.plain.acquire[:]...) // see formatSafeDefaults
 		}
 		b = appendTick(b, sess.renewedAt)
+	} else if sess.program != "" {
+		b = appendString(b, sess.program) // see formatProgram
 	}
 	return b
 }
@@ -203,7 +205,7 @@ func (d *decoder) header(format int) header {
 	h.token, h.order, h.attachments = d.uvarint(), d.uvarint(), d.uvarint()
 	h.clusterID = d.string()
 	switch {
-	case format == formatSafeDefaults:
+	case format >= formatSafeDefaults:
 		h.voters, h.ticks, h.allRenewedAt = uint32(d.uvarint()), d.uvarint(), d.uvarint()
 		h.raisedFrom, h.leadSeconds = d.uvarint(), d.uvarint()
 	case format == formatTicks:
@@ -232,6 +234,8 @@ func (d *decoder) session() *session {
 		if len(d.b) > 0 {
 			sess.plain.acquire = d.array16()
 		}
+	} else if len(d.b) > 0 {
+		sess.program = d.string()
 	}
 	return sess
 }

@@ -75,7 +75,7 @@ func storySnapshot(f *testing.F, text string) []byte {
 			continue
 		}
 		switch string(words[0]) {
-		case "term", "made-in", "again", "snapshot", "show", "ages", "settled":
+		case "term", "made-in", "again", "snapshot", "show", "ages", "commands", "settled":
 			continue
 		}
 		in := make([]string, len(words))

@@ -29,7 +29,7 @@ func TestEveryKindIsApplied(t *testing.T) {
 		"open": secret + agent + `ttl_nanos: 1000000000 identity: "u"`, "resume": secret + agent, "set_ttl": "ttl_nanos: 1000000000",
 		"join": secret + "process {}", "leave": "", "end": "", "acknowledge": "", "reconcile": "", "reconcile_page": "",
 		"acquire": `lock: "l"`, "take": `acquire {lock: "l"}`, "long_take": `acquire {lock: "l"}`, "release": hold, "cancel": "target: 1",
-		"convert": hold, "describe": hold, "set_minimum": hold,
+		"convert": hold, "describe": hold, "set_minimum": hold, "set_program": `name: "p"`,
 	}
 	example := func(t *testing.T, kind string, seq uint64) *command.Command {
 		c := &command.Command{}

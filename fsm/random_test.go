@@ -120,6 +120,8 @@ func someCommand(d draw, s *State) *command.Command {
 			c.Kind = &command.Command_Join{Join: &command.Join{SecretHash: secret, Process: process()}}
 		case 2:
 			c.Kind = &command.Command_Leave{Leave: &command.Leave{Process: uint64(d(3))}}
+		case 3:
+			c.Kind = &command.Command_SetProgram{SetProgram: &command.SetProgram{Name: pick(d, someOwners)}}
 		default:
 			c.Kind = &command.Command_Acknowledge{Acknowledge: &command.Acknowledge{}}
 		}

@@ -15,6 +15,7 @@ type session struct {
 	agent       string
 	ttl         uint64
 	identity    string
+	program     string // the name of the client's program, or ""
 	secretHash  [command.SecretHashBytes]byte
 	leaseOnExit bool
 	// processes is always replaced by a new slice and never changed in place, because
@@ -82,6 +83,7 @@ type SessionInfo struct {
 	Incarnation uint64
 	Agent       string
 	Identity    string
+	Program     string
 	TTLNanos    uint64
 	SecretHash  [command.SecretHashBytes]byte
 	LeaseOnExit bool
@@ -109,7 +111,7 @@ func (sess *session) owner() string {
 func (sess *session) info() SessionInfo {
 	i := SessionInfo{
 		ID: sess.id, Attachment: sess.attachment, Incarnation: sess.incarnation, Agent: sess.agent,
-		Identity: sess.identity, TTLNanos: sess.ttl, SecretHash: sess.secretHash,
+		Identity: sess.identity, Program: sess.program, TTLNanos: sess.ttl, SecretHash: sess.secretHash,
 		LeaseOnExit: sess.leaseOnExit, Processes: sess.processes, Mark: sess.ackMark,
 		Holds: int(sess.holds), Waits: int(sess.waits), Answers: int(sess.answers),
 	}

@@ -23,6 +23,9 @@ func (s *State) Bytes() int64 { return s.bytes }
 
 func (sess *session) bytes() int64 {
 	n := sessionBytes + len(sess.agent) + len(sess.identity)
+	if sess.program != "" {
+		n += stringBytes + len(sess.program)
+	}
 	for _, p := range sess.processes {
 		n += processBytes + len(p.BootID)
 	}
@@ -60,6 +63,9 @@ func (s *State) Adds(c *command.Command) bool {
 	switch {
 	case c.GetOpen() != nil:
 		return s.session(ID(c.Session)) == nil
+	case c.GetSetProgram() != nil:
+		sess := s.session(ID(c.Session))
+		return refuseUnlessAttached(sess, c) == nil && sess.program == ""
 	case command.AcquireOf(c) != nil:
 		sess := s.session(ID(c.Session))
 		return refuseUnlessAttached(sess, c) == nil && c.Seq > sess.ackMark && s.request(sess.id, c.Seq) == nil

@@ -42,15 +42,20 @@ const (
 	// formatLong allows minimum times of more than a day, and a count of changes at the end of extras.
 	// Its header is that of the format that the state would have without them.
 	formatLong = 5
-	// formatSafeDefaults is the format of every state from cluster version 5 on. Its header omits no field.
+	// formatSafeDefaults is the format of every state of cluster version 5. Its header omits no field.
 	// A plain session can end with the id of its acquire.
 	formatSafeDefaults = 6
+	// formatProgram is the format of every state from cluster version 6 on. A client's session can end
+	// with its program's name.
+	formatProgram = 7
 
 	recordBytesMax = 128 << 10
 )
 
 func (v *View) format() int {
 	switch {
+	case v.version >= command.VersionProgram:
+		return formatProgram
 	case v.version >= command.VersionSafeDefaults:
 		return formatSafeDefaults
 	case v.longCount > 0:
@@ -130,10 +135,10 @@ func Restore(r io.Reader) (*State, error) {
 	if err := in.end(); err != nil {
 		return nil, err
 	}
-	if (format == formatSafeDefaults) != (s.version >= command.VersionSafeDefaults) {
+	if needed := s.Peek().format(); format != needed && max(format, needed) >= formatSafeDefaults {
 		return nil, fmt.Errorf("%w: its cluster version %d does not match format %d", ErrSnapshot, s.version, format)
 	}
-	if format != formatSafeDefaults && (format == formatLong) != (s.longCount > 0) {
+	if format < formatSafeDefaults && (format == formatLong) != (s.longCount > 0) {
 		return nil, fmt.Errorf("%w: its minimum times do not match format %d", ErrSnapshot, format)
 	}
 	if err := s.check(); err != nil {
@@ -309,7 +314,7 @@ func (in *checksumReader) format() (int, error) {
 	if err != nil {
 		return 0, readFailure("start", err)
 	}
-	for format := formatFirst; format <= formatSafeDefaults; format++ {
+	for format := formatFirst; format <= formatProgram; format++ {
 		if string(line) == firstLine(format) {
 			return format, nil
 		}

@@ -159,6 +159,8 @@ func (s *State) carryOutAttached(c *command.Command) *command.Result {
 	switch k := c.Kind.(type) {
 	case *command.Command_SetTtl:
 		return s.setTTL(sess, c.Seq, k.SetTtl)
+	case *command.Command_SetProgram:
+		return sess.setProgram(k.SetProgram.Name)
 	case *command.Command_Acquire:
 		return s.acquire(sess, c.Seq, k.Acquire, nil)
 	case *command.Command_Take, *command.Command_LongTake:

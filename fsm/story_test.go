@@ -104,6 +104,8 @@ func (y *story) line(f []string) {
 		y.snapshot()
 	case "show":
 		y.show()
+	case "commands":
+		y.commands(f[1])
 	case "ages":
 		y.ages()
 	case "settled":
@@ -203,6 +205,16 @@ func (y *story) show() {
 	if n := y.s.Voters(); n != 0 {
 		y.say("%d voters", n)
 	}
+}
+
+// commands prints the commands that a read shows for a lock's holders and waiters.
+func (y *story) commands(lock string) {
+	l, _ := y.s.View().Get(lock)
+	var waiters []string
+	for _, w := range y.s.View().Queue(lock, 10) {
+		waiters = append(waiters, w.Command)
+	}
+	y.say("holder=%q holders=%q waiters=%q", l.Command, l.Commands, waiters)
 }
 
 // ages prints what a new leader would learn from the ticks, and the format of a snapshot.
@@ -386,6 +398,9 @@ func (y *story) parse(f []string) *command.Command {
 		session()
 		c.Seq = num(a[1])
 		c.Kind = &command.Command_SetTtl{SetTtl: &command.SetTTL{TtlNanos: nanos(a[2])}}
+	case "program":
+		session()
+		c.Kind = &command.Command_SetProgram{SetProgram: &command.SetProgram{Name: a[1]}}
 	case "acquire":
 		session()
 		c.Seq = num(a[1])

@@ -36,6 +36,9 @@ type LockInfo struct {
 	// Holders is the number of holders. If there are several, HeldBy has them all.
 	Holders uint64
 	HeldBy  []*command.Holder
+	// Command is the program of Holder, and Commands has that of each in HeldBy; see CommandOf.
+	Command  string
+	Commands []string
 	// Seq is the sequence number of the hold's acquire.
 	Seq   uint64
 	Plain bool
@@ -86,6 +89,7 @@ func (v *View) describe(l lock) LockInfo {
 	if l.shares > 1 {
 		for hold := range v.holds(l) {
 			i.HeldBy = append(i.HeldBy, v.holder(hold))
+			i.Commands = append(i.Commands, commandOf(hold, v.session(hold.session)))
 		}
 	}
 	return i
@@ -96,7 +100,9 @@ func (v *View) describeHold(l lock, hold *request) LockInfo {
 		Lock: l.name, Holder: v.holder(hold), Holders: max(1, uint64(l.shares)), Seq: hold.seq,
 		Revoked: hold.revoked, Waiters: uint64(l.waiters), Metadata: pairsTo(hold.metadata()),
 	}
-	if sess := v.session(hold.session); sess != nil {
+	sess := v.session(hold.session)
+	i.Command = commandOf(hold, sess)
+	if sess != nil {
 		i.Plain, i.Identity, i.TTLNanos = sess.plain != nil, sess.identity, sess.ttl
 	}
 	return i
@@ -109,13 +115,17 @@ type Wait struct {
 	Priority int32
 	// Arrival numbers the waits of all locks in the order in which they began.
 	Arrival uint64
+	// Command is the waiter's program; see CommandOf.
+	Command string
 
 	metadata []pair
 }
 
 // Metadata returns the value of a key in the request's metadata, or "".
-func (w Wait) Metadata(key string) string {
-	for _, p := range w.metadata {
+func (w Wait) Metadata(key string) string { return valueOf(w.metadata, key) }
+
+func valueOf(metadata []pair, key string) string {
+	for _, p := range metadata {
 		if p.key == key {
 			return p.value
 		}
@@ -130,7 +140,9 @@ func (v *View) Queue(name string, limit int) (waits []Wait) {
 		if req.lock != name || len(waits) == limit {
 			return false
 		}
-		waits = append(waits, Wait{By: v.holder(req), Priority: req.priority, Arrival: req.order, metadata: req.metadata()})
+		waits = append(waits, Wait{
+			By: v.holder(req), Priority: req.priority, Arrival: req.order, Command: commandOf(req, v.session(req.session)), metadata: req.metadata(),
+		})
 		return true
 	})
 	return waits
@@ -320,9 +332,9 @@ func pageBytes(i LockInfo) int {
 		lock = 128
 		pair = 64
 	)
-	n := lock + len(i.Lock) + len(i.Holder.GetOwner()) + len(i.Holder.GetAgent())
-	for _, h := range i.HeldBy {
-		n += pair + len(h.Owner) + len(h.Agent)
+	n := lock + len(i.Lock) + len(i.Holder.GetOwner()) + len(i.Holder.GetAgent()) + len(i.Command)
+	for k, h := range i.HeldBy {
+		n += pair + len(h.Owner) + len(h.Agent) + len(i.Commands[k])
 	}
 	for _, p := range i.Metadata {
 		n += pair + len(p.Key) + len(p.Value)

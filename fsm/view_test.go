@@ -301,6 +301,8 @@ func TestSnapshotFormat(t *testing.T) {
 		{"establish c1", "raftlock fsm 1\n"},
 		{"version 2", "raftlock fsm 1\n"},
 		{"voters 5", "raftlock fsm 2\n"},
+		{"version 5", "raftlock fsm 6\n"},
+		{"version 6", "raftlock fsm 7\n"},
 	} {
 		y.line(strings.Fields(c.line))
 		if got := snapshotOf(t, y.s); !bytes.HasPrefix(got, []byte(c.format)) {
@@ -313,7 +315,7 @@ func TestSnapshotFormat(t *testing.T) {
 // that RaftLock did not write.
 func TestRestoreNamesTheCause(t *testing.T) {
 	for text, want := range map[string]string{
-		"raftlock fsm 7\nwith something new":  "later version",
+		"raftlock fsm 8\nwith something new":  "later version",
 		"raftlock fsm 10\nwith something new": "later version",
 		"-- PostgreSQL database dump":         "did not write",
 		"":                                    "ended early",

@@ -474,7 +474,7 @@ func (x Reclaim_How) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Reclaim_How.Descriptor instead.
 func (Reclaim_How) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{38, 0}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{39, 0}
 }
 
 type Standing_State int32
@@ -529,7 +529,7 @@ func (x Standing_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Standing_State.Descriptor instead.
 func (Standing_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{39, 0}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{40, 0}
 }
 
 // Entry is one log entry: the commands that one round of group commit gathered.
@@ -658,6 +658,7 @@ type Command struct {
 	//	*Command_RaiseTokens
 	//	*Command_PlainExit
 	//	*Command_PlainTry
+	//	*Command_SetProgram
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1059,6 +1060,15 @@ func (x *Command) GetPlainTry() *SolePlainTake {
 	return nil
 }
 
+func (x *Command) GetSetProgram() *SetProgram {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetProgram); ok {
+			return x.SetProgram
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1213,6 +1223,10 @@ type Command_PlainTry struct {
 	PlainTry *SolePlainTake `protobuf:"bytes,62,opt,name=plain_try,json=plainTry,proto3,oneof"`
 }
 
+type Command_SetProgram struct {
+	SetProgram *SetProgram `protobuf:"bytes,63,opt,name=set_program,json=setProgram,proto3,oneof"`
+}
+
 func (*Command_Establish) isCommand_Kind() {}
 
 func (*Command_Open) isCommand_Kind() {}
@@ -1284,6 +1298,8 @@ func (*Command_RaiseTokens) isCommand_Kind() {}
 func (*Command_PlainExit) isCommand_Kind() {}
 
 func (*Command_PlainTry) isCommand_Kind() {}
+
+func (*Command_SetProgram) isCommand_Kind() {}
 
 // Establish is the first command of each leadership. The first one of a cluster gives the state its
 // cluster id; a later one with another id has no effect and is answered WRONG_CLUSTER.
@@ -1687,6 +1703,52 @@ func (x *SetTTL) GetTtlNanos() uint64 {
 	return 0
 }
 
+// SetProgram gives a session the name of its program, which only reads show. A session keeps its
+// first name, so a repetition changes nothing. It needs cluster version 6.
+type SetProgram struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetProgram) Reset() {
+	*x = SetProgram{}
+	mi := &file_fsm_command_command_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetProgram) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetProgram) ProtoMessage() {}
+
+func (x *SetProgram) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_command_command_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetProgram.ProtoReflect.Descriptor instead.
+func (*SetProgram) Descriptor() ([]byte, []int) {
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *SetProgram) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 type Pair struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -1697,7 +1759,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_fsm_command_command_proto_msgTypes[8]
+	mi := &file_fsm_command_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1709,7 +1771,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[8]
+	mi := &file_fsm_command_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1722,7 +1784,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{8}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Pair) GetKey() string {
@@ -1755,7 +1817,7 @@ type Acquire struct {
 
 func (x *Acquire) Reset() {
 	*x = Acquire{}
-	mi := &file_fsm_command_command_proto_msgTypes[9]
+	mi := &file_fsm_command_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1767,7 +1829,7 @@ func (x *Acquire) String() string {
 func (*Acquire) ProtoMessage() {}
 
 func (x *Acquire) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[9]
+	mi := &file_fsm_command_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1780,7 +1842,7 @@ func (x *Acquire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acquire.ProtoReflect.Descriptor instead.
 func (*Acquire) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{9}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Acquire) GetLock() string {
@@ -1824,7 +1886,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_fsm_command_command_proto_msgTypes[10]
+	mi := &file_fsm_command_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1836,7 +1898,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[10]
+	mi := &file_fsm_command_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1849,7 +1911,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{10}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Release) GetHold() uint64 {
@@ -1884,7 +1946,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_fsm_command_command_proto_msgTypes[11]
+	mi := &file_fsm_command_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +1958,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[11]
+	mi := &file_fsm_command_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1909,7 +1971,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{11}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Cancel) GetTarget() uint64 {
@@ -1931,7 +1993,7 @@ type End struct {
 
 func (x *End) Reset() {
 	*x = End{}
-	mi := &file_fsm_command_command_proto_msgTypes[12]
+	mi := &file_fsm_command_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1943,7 +2005,7 @@ func (x *End) String() string {
 func (*End) ProtoMessage() {}
 
 func (x *End) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[12]
+	mi := &file_fsm_command_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1956,7 +2018,7 @@ func (x *End) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use End.ProtoReflect.Descriptor instead.
 func (*End) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{12}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *End) GetReason() EndReason {
@@ -1978,7 +2040,7 @@ type Belief struct {
 
 func (x *Belief) Reset() {
 	*x = Belief{}
-	mi := &file_fsm_command_command_proto_msgTypes[13]
+	mi := &file_fsm_command_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2052,7 @@ func (x *Belief) String() string {
 func (*Belief) ProtoMessage() {}
 
 func (x *Belief) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[13]
+	mi := &file_fsm_command_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2065,7 @@ func (x *Belief) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Belief.ProtoReflect.Descriptor instead.
 func (*Belief) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{13}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Belief) GetSeq() uint64 {
@@ -2034,7 +2096,7 @@ type Reconcile struct {
 
 func (x *Reconcile) Reset() {
 	*x = Reconcile{}
-	mi := &file_fsm_command_command_proto_msgTypes[14]
+	mi := &file_fsm_command_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2046,7 +2108,7 @@ func (x *Reconcile) String() string {
 func (*Reconcile) ProtoMessage() {}
 
 func (x *Reconcile) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[14]
+	mi := &file_fsm_command_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2059,7 +2121,7 @@ func (x *Reconcile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reconcile.ProtoReflect.Descriptor instead.
 func (*Reconcile) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{14}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Reconcile) GetNext() uint64 {
@@ -2092,7 +2154,7 @@ type ReconcilePage struct {
 
 func (x *ReconcilePage) Reset() {
 	*x = ReconcilePage{}
-	mi := &file_fsm_command_command_proto_msgTypes[15]
+	mi := &file_fsm_command_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2104,7 +2166,7 @@ func (x *ReconcilePage) String() string {
 func (*ReconcilePage) ProtoMessage() {}
 
 func (x *ReconcilePage) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[15]
+	mi := &file_fsm_command_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2117,7 +2179,7 @@ func (x *ReconcilePage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReconcilePage.ProtoReflect.Descriptor instead.
 func (*ReconcilePage) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{15}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReconcilePage) GetFrom() uint64 {
@@ -2150,7 +2212,7 @@ type Acknowledge struct {
 
 func (x *Acknowledge) Reset() {
 	*x = Acknowledge{}
-	mi := &file_fsm_command_command_proto_msgTypes[16]
+	mi := &file_fsm_command_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2162,7 +2224,7 @@ func (x *Acknowledge) String() string {
 func (*Acknowledge) ProtoMessage() {}
 
 func (x *Acknowledge) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[16]
+	mi := &file_fsm_command_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2175,7 +2237,7 @@ func (x *Acknowledge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acknowledge.ProtoReflect.Descriptor instead.
 func (*Acknowledge) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{16}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{17}
 }
 
 // Join adds a process to a session.
@@ -2189,7 +2251,7 @@ type Join struct {
 
 func (x *Join) Reset() {
 	*x = Join{}
-	mi := &file_fsm_command_command_proto_msgTypes[17]
+	mi := &file_fsm_command_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2201,7 +2263,7 @@ func (x *Join) String() string {
 func (*Join) ProtoMessage() {}
 
 func (x *Join) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[17]
+	mi := &file_fsm_command_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2214,7 +2276,7 @@ func (x *Join) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Join.ProtoReflect.Descriptor instead.
 func (*Join) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{17}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Join) GetSecretHash() []byte {
@@ -2242,7 +2304,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_fsm_command_command_proto_msgTypes[18]
+	mi := &file_fsm_command_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2254,7 +2316,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[18]
+	mi := &file_fsm_command_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2267,7 +2329,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{18}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Leave) GetProcess() uint64 {
@@ -2292,7 +2354,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_fsm_command_command_proto_msgTypes[19]
+	mi := &file_fsm_command_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2304,7 +2366,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[19]
+	mi := &file_fsm_command_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2317,7 +2379,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{19}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Revoke) GetLock() string {
@@ -2367,7 +2429,7 @@ type PlainAcquire struct {
 
 func (x *PlainAcquire) Reset() {
 	*x = PlainAcquire{}
-	mi := &file_fsm_command_command_proto_msgTypes[20]
+	mi := &file_fsm_command_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2379,7 +2441,7 @@ func (x *PlainAcquire) String() string {
 func (*PlainAcquire) ProtoMessage() {}
 
 func (x *PlainAcquire) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[20]
+	mi := &file_fsm_command_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2392,7 +2454,7 @@ func (x *PlainAcquire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlainAcquire.ProtoReflect.Descriptor instead.
 func (*PlainAcquire) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{20}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PlainAcquire) GetOwner() string {
@@ -2456,7 +2518,7 @@ type PlainRenew struct {
 
 func (x *PlainRenew) Reset() {
 	*x = PlainRenew{}
-	mi := &file_fsm_command_command_proto_msgTypes[21]
+	mi := &file_fsm_command_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2468,7 +2530,7 @@ func (x *PlainRenew) String() string {
 func (*PlainRenew) ProtoMessage() {}
 
 func (x *PlainRenew) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[21]
+	mi := &file_fsm_command_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2481,7 +2543,7 @@ func (x *PlainRenew) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlainRenew.ProtoReflect.Descriptor instead.
 func (*PlainRenew) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{21}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PlainRenew) GetOwner() string {
@@ -2523,7 +2585,7 @@ type PlainRelease struct {
 
 func (x *PlainRelease) Reset() {
 	*x = PlainRelease{}
-	mi := &file_fsm_command_command_proto_msgTypes[22]
+	mi := &file_fsm_command_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2535,7 +2597,7 @@ func (x *PlainRelease) String() string {
 func (*PlainRelease) ProtoMessage() {}
 
 func (x *PlainRelease) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[22]
+	mi := &file_fsm_command_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2548,7 +2610,7 @@ func (x *PlainRelease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlainRelease.ProtoReflect.Descriptor instead.
 func (*PlainRelease) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{22}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PlainRelease) GetOwner() string {
@@ -2583,7 +2645,7 @@ type PlainCancel struct {
 
 func (x *PlainCancel) Reset() {
 	*x = PlainCancel{}
-	mi := &file_fsm_command_command_proto_msgTypes[23]
+	mi := &file_fsm_command_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2595,7 +2657,7 @@ func (x *PlainCancel) String() string {
 func (*PlainCancel) ProtoMessage() {}
 
 func (x *PlainCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[23]
+	mi := &file_fsm_command_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2608,7 +2670,7 @@ func (x *PlainCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlainCancel.ProtoReflect.Descriptor instead.
 func (*PlainCancel) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{23}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PlainCancel) GetOwner() string {
@@ -2644,7 +2706,7 @@ type JumpTokens struct {
 
 func (x *JumpTokens) Reset() {
 	*x = JumpTokens{}
-	mi := &file_fsm_command_command_proto_msgTypes[24]
+	mi := &file_fsm_command_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2656,7 +2718,7 @@ func (x *JumpTokens) String() string {
 func (*JumpTokens) ProtoMessage() {}
 
 func (x *JumpTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[24]
+	mi := &file_fsm_command_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2669,7 +2731,7 @@ func (x *JumpTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JumpTokens.ProtoReflect.Descriptor instead.
 func (*JumpTokens) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{24}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *JumpTokens) GetUnixSeconds() uint64 {
@@ -2693,7 +2755,7 @@ type RaiseTokens struct {
 
 func (x *RaiseTokens) Reset() {
 	*x = RaiseTokens{}
-	mi := &file_fsm_command_command_proto_msgTypes[25]
+	mi := &file_fsm_command_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2705,7 +2767,7 @@ func (x *RaiseTokens) String() string {
 func (*RaiseTokens) ProtoMessage() {}
 
 func (x *RaiseTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[25]
+	mi := &file_fsm_command_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2718,7 +2780,7 @@ func (x *RaiseTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseTokens.ProtoReflect.Descriptor instead.
 func (*RaiseTokens) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{25}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RaiseTokens) GetTo() uint64 {
@@ -2745,7 +2807,7 @@ type SetVersion struct {
 
 func (x *SetVersion) Reset() {
 	*x = SetVersion{}
-	mi := &file_fsm_command_command_proto_msgTypes[26]
+	mi := &file_fsm_command_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2757,7 +2819,7 @@ func (x *SetVersion) String() string {
 func (*SetVersion) ProtoMessage() {}
 
 func (x *SetVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[26]
+	mi := &file_fsm_command_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2770,7 +2832,7 @@ func (x *SetVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVersion.ProtoReflect.Descriptor instead.
 func (*SetVersion) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{26}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetVersion) GetVersion() uint32 {
@@ -2791,7 +2853,7 @@ type SetVoters struct {
 
 func (x *SetVoters) Reset() {
 	*x = SetVoters{}
-	mi := &file_fsm_command_command_proto_msgTypes[27]
+	mi := &file_fsm_command_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2803,7 +2865,7 @@ func (x *SetVoters) String() string {
 func (*SetVoters) ProtoMessage() {}
 
 func (x *SetVoters) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[27]
+	mi := &file_fsm_command_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2816,7 +2878,7 @@ func (x *SetVoters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVoters.ProtoReflect.Descriptor instead.
 func (*SetVoters) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{27}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetVoters) GetVoters() uint32 {
@@ -2842,7 +2904,7 @@ type Terms struct {
 
 func (x *Terms) Reset() {
 	*x = Terms{}
-	mi := &file_fsm_command_command_proto_msgTypes[28]
+	mi := &file_fsm_command_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2854,7 +2916,7 @@ func (x *Terms) String() string {
 func (*Terms) ProtoMessage() {}
 
 func (x *Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[28]
+	mi := &file_fsm_command_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2867,7 +2929,7 @@ func (x *Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Terms.ProtoReflect.Descriptor instead.
 func (*Terms) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{28}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Terms) GetMode() Mode {
@@ -2903,7 +2965,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_fsm_command_command_proto_msgTypes[29]
+	mi := &file_fsm_command_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2915,7 +2977,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[29]
+	mi := &file_fsm_command_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2928,7 +2990,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{29}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Take) GetAcquire() *Acquire {
@@ -2956,7 +3018,7 @@ type PlainTake struct {
 
 func (x *PlainTake) Reset() {
 	*x = PlainTake{}
-	mi := &file_fsm_command_command_proto_msgTypes[30]
+	mi := &file_fsm_command_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2968,7 +3030,7 @@ func (x *PlainTake) String() string {
 func (*PlainTake) ProtoMessage() {}
 
 func (x *PlainTake) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[30]
+	mi := &file_fsm_command_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2981,7 +3043,7 @@ func (x *PlainTake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlainTake.ProtoReflect.Descriptor instead.
 func (*PlainTake) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{30}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PlainTake) GetAcquire() *PlainAcquire {
@@ -3013,7 +3075,7 @@ type SolePlainTake struct {
 
 func (x *SolePlainTake) Reset() {
 	*x = SolePlainTake{}
-	mi := &file_fsm_command_command_proto_msgTypes[31]
+	mi := &file_fsm_command_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3025,7 +3087,7 @@ func (x *SolePlainTake) String() string {
 func (*SolePlainTake) ProtoMessage() {}
 
 func (x *SolePlainTake) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[31]
+	mi := &file_fsm_command_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3038,7 +3100,7 @@ func (x *SolePlainTake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SolePlainTake.ProtoReflect.Descriptor instead.
 func (*SolePlainTake) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{31}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SolePlainTake) GetAcquire() *PlainAcquire {
@@ -3077,7 +3139,7 @@ type Convert struct {
 
 func (x *Convert) Reset() {
 	*x = Convert{}
-	mi := &file_fsm_command_command_proto_msgTypes[32]
+	mi := &file_fsm_command_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3151,7 @@ func (x *Convert) String() string {
 func (*Convert) ProtoMessage() {}
 
 func (x *Convert) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[32]
+	mi := &file_fsm_command_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3164,7 @@ func (x *Convert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Convert.ProtoReflect.Descriptor instead.
 func (*Convert) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{32}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Convert) GetHold() uint64 {
@@ -3140,7 +3202,7 @@ type Describe struct {
 
 func (x *Describe) Reset() {
 	*x = Describe{}
-	mi := &file_fsm_command_command_proto_msgTypes[33]
+	mi := &file_fsm_command_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3152,7 +3214,7 @@ func (x *Describe) String() string {
 func (*Describe) ProtoMessage() {}
 
 func (x *Describe) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[33]
+	mi := &file_fsm_command_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3165,7 +3227,7 @@ func (x *Describe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Describe.ProtoReflect.Descriptor instead.
 func (*Describe) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{33}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Describe) GetHold() uint64 {
@@ -3204,7 +3266,7 @@ type Elapse struct {
 
 func (x *Elapse) Reset() {
 	*x = Elapse{}
-	mi := &file_fsm_command_command_proto_msgTypes[34]
+	mi := &file_fsm_command_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3216,7 +3278,7 @@ func (x *Elapse) String() string {
 func (*Elapse) ProtoMessage() {}
 
 func (x *Elapse) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[34]
+	mi := &file_fsm_command_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3229,7 +3291,7 @@ func (x *Elapse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Elapse.ProtoReflect.Descriptor instead.
 func (*Elapse) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{34}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Elapse) GetLock() string {
@@ -3268,7 +3330,7 @@ type SetMinimum struct {
 
 func (x *SetMinimum) Reset() {
 	*x = SetMinimum{}
-	mi := &file_fsm_command_command_proto_msgTypes[35]
+	mi := &file_fsm_command_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3280,7 +3342,7 @@ func (x *SetMinimum) String() string {
 func (*SetMinimum) ProtoMessage() {}
 
 func (x *SetMinimum) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[35]
+	mi := &file_fsm_command_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3293,7 +3355,7 @@ func (x *SetMinimum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMinimum.ProtoReflect.Descriptor instead.
 func (*SetMinimum) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{35}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SetMinimum) GetHold() uint64 {
@@ -3330,7 +3392,7 @@ type ElapseChanged struct {
 
 func (x *ElapseChanged) Reset() {
 	*x = ElapseChanged{}
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3342,7 +3404,7 @@ func (x *ElapseChanged) String() string {
 func (*ElapseChanged) ProtoMessage() {}
 
 func (x *ElapseChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[36]
+	mi := &file_fsm_command_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3355,7 +3417,7 @@ func (x *ElapseChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ElapseChanged.ProtoReflect.Descriptor instead.
 func (*ElapseChanged) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{36}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ElapseChanged) GetElapse() *Elapse {
@@ -3383,7 +3445,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3457,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[37]
+	mi := &file_fsm_command_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3470,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{37}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
 }
 
 // Reclaim asks holders to give a lock up, or takes it from them.
@@ -3432,7 +3494,7 @@ type Reclaim struct {
 
 func (x *Reclaim) Reset() {
 	*x = Reclaim{}
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3444,7 +3506,7 @@ func (x *Reclaim) String() string {
 func (*Reclaim) ProtoMessage() {}
 
 func (x *Reclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[38]
+	mi := &file_fsm_command_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3457,7 +3519,7 @@ func (x *Reclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reclaim.ProtoReflect.Descriptor instead.
 func (*Reclaim) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{38}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Reclaim) GetLock() string {
@@ -3534,7 +3596,7 @@ type Standing struct {
 
 func (x *Standing) Reset() {
 	*x = Standing{}
-	mi := &file_fsm_command_command_proto_msgTypes[39]
+	mi := &file_fsm_command_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3546,7 +3608,7 @@ func (x *Standing) String() string {
 func (*Standing) ProtoMessage() {}
 
 func (x *Standing) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[39]
+	mi := &file_fsm_command_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3559,7 +3621,7 @@ func (x *Standing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Standing.ProtoReflect.Descriptor instead.
 func (*Standing) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{39}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Standing) GetSeq() uint64 {
@@ -3662,7 +3724,7 @@ type Holder struct {
 
 func (x *Holder) Reset() {
 	*x = Holder{}
-	mi := &file_fsm_command_command_proto_msgTypes[40]
+	mi := &file_fsm_command_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3674,7 +3736,7 @@ func (x *Holder) String() string {
 func (*Holder) ProtoMessage() {}
 
 func (x *Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[40]
+	mi := &file_fsm_command_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3687,7 +3749,7 @@ func (x *Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holder.ProtoReflect.Descriptor instead.
 func (*Holder) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{40}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Holder) GetSession() []byte {
@@ -3764,7 +3826,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_command_command_proto_msgTypes[41]
+	mi := &file_fsm_command_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3776,7 +3838,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[41]
+	mi := &file_fsm_command_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3789,7 +3851,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{41}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Result) GetCode() Code {
@@ -3887,7 +3949,7 @@ type Answered struct {
 
 func (x *Answered) Reset() {
 	*x = Answered{}
-	mi := &file_fsm_command_command_proto_msgTypes[42]
+	mi := &file_fsm_command_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3899,7 +3961,7 @@ func (x *Answered) String() string {
 func (*Answered) ProtoMessage() {}
 
 func (x *Answered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_command_command_proto_msgTypes[42]
+	mi := &file_fsm_command_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3912,7 +3974,7 @@ func (x *Answered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answered.ProtoReflect.Descriptor instead.
 func (*Answered) Descriptor() ([]byte, []int) {
-	return file_fsm_command_command_proto_rawDescGZIP(), []int{42}
+	return file_fsm_command_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Answered) GetSeq() uint64 {
@@ -3939,7 +4001,7 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
 	"\n" +
 	"wall_nanos\x18\x03 \x01(\x03R\twallNanos\x128\n" +
-	"\bcommands\x18\x04 \x03(\v2\x1c.raftlock.command.v1.CommandR\bcommands\"\xe1\x12\n" +
+	"\bcommands\x18\x04 \x03(\v2\x1c.raftlock.command.v1.CommandR\bcommands\"\xa5\x13\n" +
 	"\aCommand\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x1e\n" +
 	"\n" +
@@ -3990,7 +4052,9 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\fraise_tokens\x180 \x01(\v2 .raftlock.command.v1.RaiseTokensH\x00R\vraiseTokens\x12B\n" +
 	"\n" +
 	"plain_exit\x18= \x01(\v2!.raftlock.command.v1.PlainReleaseH\x00R\tplainExit\x12A\n" +
-	"\tplain_try\x18> \x01(\v2\".raftlock.command.v1.SolePlainTakeH\x00R\bplainTryB\x06\n" +
+	"\tplain_try\x18> \x01(\v2\".raftlock.command.v1.SolePlainTakeH\x00R\bplainTry\x12B\n" +
+	"\vset_program\x18? \x01(\v2\x1f.raftlock.command.v1.SetProgramH\x00R\n" +
+	"setProgramB\x06\n" +
 	"\x04kind\"G\n" +
 	"\tEstablish\x12\x1d\n" +
 	"\n" +
@@ -4023,7 +4087,10 @@ const file_fsm_command_command_proto_rawDesc = "" +
 	"\x05agent\x18\x02 \x01(\v2\x1a.raftlock.command.v1.AgentR\x05agent\x126\n" +
 	"\aprocess\x18\x03 \x01(\v2\x1c.raftlock.command.v1.ProcessR\aprocess\"%\n" +
 	"\x06SetTTL\x12\x1b\n" +
-	"\tttl_nanos\x18\x01 \x01(\x04R\bttlNanos\".\n" +
+	"\tttl_nanos\x18\x01 \x01(\x04R\bttlNanos\" \n" +
+	"\n" +
+	"SetProgram\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\".\n" +
 	"\x04Pair\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"\x82\x01\n" +
@@ -4269,7 +4336,7 @@ func file_fsm_command_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_fsm_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_fsm_command_command_proto_goTypes = []any{
 	(EndReason)(0),        // 0: raftlock.command.v1.EndReason
 	(Mode)(0),             // 1: raftlock.command.v1.Mode
@@ -4286,41 +4353,42 @@ var file_fsm_command_command_proto_goTypes = []any{
 	(*Open)(nil),          // 12: raftlock.command.v1.Open
 	(*Resume)(nil),        // 13: raftlock.command.v1.Resume
 	(*SetTTL)(nil),        // 14: raftlock.command.v1.SetTTL
-	(*Pair)(nil),          // 15: raftlock.command.v1.Pair
-	(*Acquire)(nil),       // 16: raftlock.command.v1.Acquire
-	(*Release)(nil),       // 17: raftlock.command.v1.Release
-	(*Cancel)(nil),        // 18: raftlock.command.v1.Cancel
-	(*End)(nil),           // 19: raftlock.command.v1.End
-	(*Belief)(nil),        // 20: raftlock.command.v1.Belief
-	(*Reconcile)(nil),     // 21: raftlock.command.v1.Reconcile
-	(*ReconcilePage)(nil), // 22: raftlock.command.v1.ReconcilePage
-	(*Acknowledge)(nil),   // 23: raftlock.command.v1.Acknowledge
-	(*Join)(nil),          // 24: raftlock.command.v1.Join
-	(*Leave)(nil),         // 25: raftlock.command.v1.Leave
-	(*Revoke)(nil),        // 26: raftlock.command.v1.Revoke
-	(*PlainAcquire)(nil),  // 27: raftlock.command.v1.PlainAcquire
-	(*PlainRenew)(nil),    // 28: raftlock.command.v1.PlainRenew
-	(*PlainRelease)(nil),  // 29: raftlock.command.v1.PlainRelease
-	(*PlainCancel)(nil),   // 30: raftlock.command.v1.PlainCancel
-	(*JumpTokens)(nil),    // 31: raftlock.command.v1.JumpTokens
-	(*RaiseTokens)(nil),   // 32: raftlock.command.v1.RaiseTokens
-	(*SetVersion)(nil),    // 33: raftlock.command.v1.SetVersion
-	(*SetVoters)(nil),     // 34: raftlock.command.v1.SetVoters
-	(*Terms)(nil),         // 35: raftlock.command.v1.Terms
-	(*Take)(nil),          // 36: raftlock.command.v1.Take
-	(*PlainTake)(nil),     // 37: raftlock.command.v1.PlainTake
-	(*SolePlainTake)(nil), // 38: raftlock.command.v1.SolePlainTake
-	(*Convert)(nil),       // 39: raftlock.command.v1.Convert
-	(*Describe)(nil),      // 40: raftlock.command.v1.Describe
-	(*Elapse)(nil),        // 41: raftlock.command.v1.Elapse
-	(*SetMinimum)(nil),    // 42: raftlock.command.v1.SetMinimum
-	(*ElapseChanged)(nil), // 43: raftlock.command.v1.ElapseChanged
-	(*Tick)(nil),          // 44: raftlock.command.v1.Tick
-	(*Reclaim)(nil),       // 45: raftlock.command.v1.Reclaim
-	(*Standing)(nil),      // 46: raftlock.command.v1.Standing
-	(*Holder)(nil),        // 47: raftlock.command.v1.Holder
-	(*Result)(nil),        // 48: raftlock.command.v1.Result
-	(*Answered)(nil),      // 49: raftlock.command.v1.Answered
+	(*SetProgram)(nil),    // 15: raftlock.command.v1.SetProgram
+	(*Pair)(nil),          // 16: raftlock.command.v1.Pair
+	(*Acquire)(nil),       // 17: raftlock.command.v1.Acquire
+	(*Release)(nil),       // 18: raftlock.command.v1.Release
+	(*Cancel)(nil),        // 19: raftlock.command.v1.Cancel
+	(*End)(nil),           // 20: raftlock.command.v1.End
+	(*Belief)(nil),        // 21: raftlock.command.v1.Belief
+	(*Reconcile)(nil),     // 22: raftlock.command.v1.Reconcile
+	(*ReconcilePage)(nil), // 23: raftlock.command.v1.ReconcilePage
+	(*Acknowledge)(nil),   // 24: raftlock.command.v1.Acknowledge
+	(*Join)(nil),          // 25: raftlock.command.v1.Join
+	(*Leave)(nil),         // 26: raftlock.command.v1.Leave
+	(*Revoke)(nil),        // 27: raftlock.command.v1.Revoke
+	(*PlainAcquire)(nil),  // 28: raftlock.command.v1.PlainAcquire
+	(*PlainRenew)(nil),    // 29: raftlock.command.v1.PlainRenew
+	(*PlainRelease)(nil),  // 30: raftlock.command.v1.PlainRelease
+	(*PlainCancel)(nil),   // 31: raftlock.command.v1.PlainCancel
+	(*JumpTokens)(nil),    // 32: raftlock.command.v1.JumpTokens
+	(*RaiseTokens)(nil),   // 33: raftlock.command.v1.RaiseTokens
+	(*SetVersion)(nil),    // 34: raftlock.command.v1.SetVersion
+	(*SetVoters)(nil),     // 35: raftlock.command.v1.SetVoters
+	(*Terms)(nil),         // 36: raftlock.command.v1.Terms
+	(*Take)(nil),          // 37: raftlock.command.v1.Take
+	(*PlainTake)(nil),     // 38: raftlock.command.v1.PlainTake
+	(*SolePlainTake)(nil), // 39: raftlock.command.v1.SolePlainTake
+	(*Convert)(nil),       // 40: raftlock.command.v1.Convert
+	(*Describe)(nil),      // 41: raftlock.command.v1.Describe
+	(*Elapse)(nil),        // 42: raftlock.command.v1.Elapse
+	(*SetMinimum)(nil),    // 43: raftlock.command.v1.SetMinimum
+	(*ElapseChanged)(nil), // 44: raftlock.command.v1.ElapseChanged
+	(*Tick)(nil),          // 45: raftlock.command.v1.Tick
+	(*Reclaim)(nil),       // 46: raftlock.command.v1.Reclaim
+	(*Standing)(nil),      // 47: raftlock.command.v1.Standing
+	(*Holder)(nil),        // 48: raftlock.command.v1.Holder
+	(*Result)(nil),        // 49: raftlock.command.v1.Result
+	(*Answered)(nil),      // 50: raftlock.command.v1.Answered
 }
 var file_fsm_command_command_proto_depIdxs = []int32{
 	8,  // 0: raftlock.command.v1.Entry.commands:type_name -> raftlock.command.v1.Command
@@ -4328,75 +4396,76 @@ var file_fsm_command_command_proto_depIdxs = []int32{
 	12, // 2: raftlock.command.v1.Command.open:type_name -> raftlock.command.v1.Open
 	13, // 3: raftlock.command.v1.Command.resume:type_name -> raftlock.command.v1.Resume
 	14, // 4: raftlock.command.v1.Command.set_ttl:type_name -> raftlock.command.v1.SetTTL
-	16, // 5: raftlock.command.v1.Command.acquire:type_name -> raftlock.command.v1.Acquire
-	17, // 6: raftlock.command.v1.Command.release:type_name -> raftlock.command.v1.Release
-	18, // 7: raftlock.command.v1.Command.cancel:type_name -> raftlock.command.v1.Cancel
-	19, // 8: raftlock.command.v1.Command.end:type_name -> raftlock.command.v1.End
-	21, // 9: raftlock.command.v1.Command.reconcile:type_name -> raftlock.command.v1.Reconcile
-	23, // 10: raftlock.command.v1.Command.acknowledge:type_name -> raftlock.command.v1.Acknowledge
-	24, // 11: raftlock.command.v1.Command.join:type_name -> raftlock.command.v1.Join
-	25, // 12: raftlock.command.v1.Command.leave:type_name -> raftlock.command.v1.Leave
-	26, // 13: raftlock.command.v1.Command.revoke:type_name -> raftlock.command.v1.Revoke
-	27, // 14: raftlock.command.v1.Command.plain_acquire:type_name -> raftlock.command.v1.PlainAcquire
-	28, // 15: raftlock.command.v1.Command.plain_renew:type_name -> raftlock.command.v1.PlainRenew
-	29, // 16: raftlock.command.v1.Command.plain_release:type_name -> raftlock.command.v1.PlainRelease
-	30, // 17: raftlock.command.v1.Command.plain_cancel:type_name -> raftlock.command.v1.PlainCancel
-	31, // 18: raftlock.command.v1.Command.jump_tokens:type_name -> raftlock.command.v1.JumpTokens
-	33, // 19: raftlock.command.v1.Command.set_version:type_name -> raftlock.command.v1.SetVersion
-	34, // 20: raftlock.command.v1.Command.set_voters:type_name -> raftlock.command.v1.SetVoters
-	22, // 21: raftlock.command.v1.Command.reconcile_page:type_name -> raftlock.command.v1.ReconcilePage
-	36, // 22: raftlock.command.v1.Command.take:type_name -> raftlock.command.v1.Take
-	37, // 23: raftlock.command.v1.Command.plain_take:type_name -> raftlock.command.v1.PlainTake
-	39, // 24: raftlock.command.v1.Command.convert:type_name -> raftlock.command.v1.Convert
-	41, // 25: raftlock.command.v1.Command.elapse:type_name -> raftlock.command.v1.Elapse
-	45, // 26: raftlock.command.v1.Command.reclaim:type_name -> raftlock.command.v1.Reclaim
-	40, // 27: raftlock.command.v1.Command.describe:type_name -> raftlock.command.v1.Describe
-	44, // 28: raftlock.command.v1.Command.tick:type_name -> raftlock.command.v1.Tick
-	36, // 29: raftlock.command.v1.Command.long_take:type_name -> raftlock.command.v1.Take
-	37, // 30: raftlock.command.v1.Command.long_plain_take:type_name -> raftlock.command.v1.PlainTake
-	42, // 31: raftlock.command.v1.Command.set_minimum:type_name -> raftlock.command.v1.SetMinimum
-	43, // 32: raftlock.command.v1.Command.elapse_changed:type_name -> raftlock.command.v1.ElapseChanged
-	38, // 33: raftlock.command.v1.Command.sole_plain_take:type_name -> raftlock.command.v1.SolePlainTake
-	32, // 34: raftlock.command.v1.Command.raise_tokens:type_name -> raftlock.command.v1.RaiseTokens
-	29, // 35: raftlock.command.v1.Command.plain_exit:type_name -> raftlock.command.v1.PlainRelease
-	38, // 36: raftlock.command.v1.Command.plain_try:type_name -> raftlock.command.v1.SolePlainTake
-	10, // 37: raftlock.command.v1.Open.agent:type_name -> raftlock.command.v1.Agent
-	11, // 38: raftlock.command.v1.Open.process:type_name -> raftlock.command.v1.Process
-	10, // 39: raftlock.command.v1.Resume.agent:type_name -> raftlock.command.v1.Agent
-	11, // 40: raftlock.command.v1.Resume.process:type_name -> raftlock.command.v1.Process
-	15, // 41: raftlock.command.v1.Acquire.metadata:type_name -> raftlock.command.v1.Pair
-	0,  // 42: raftlock.command.v1.End.reason:type_name -> raftlock.command.v1.EndReason
-	20, // 43: raftlock.command.v1.Reconcile.named:type_name -> raftlock.command.v1.Belief
-	20, // 44: raftlock.command.v1.ReconcilePage.named:type_name -> raftlock.command.v1.Belief
-	11, // 45: raftlock.command.v1.Join.process:type_name -> raftlock.command.v1.Process
-	15, // 46: raftlock.command.v1.PlainAcquire.metadata:type_name -> raftlock.command.v1.Pair
-	1,  // 47: raftlock.command.v1.Terms.mode:type_name -> raftlock.command.v1.Mode
-	16, // 48: raftlock.command.v1.Take.acquire:type_name -> raftlock.command.v1.Acquire
-	35, // 49: raftlock.command.v1.Take.terms:type_name -> raftlock.command.v1.Terms
-	27, // 50: raftlock.command.v1.PlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
-	35, // 51: raftlock.command.v1.PlainTake.terms:type_name -> raftlock.command.v1.Terms
-	27, // 52: raftlock.command.v1.SolePlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
-	35, // 53: raftlock.command.v1.SolePlainTake.terms:type_name -> raftlock.command.v1.Terms
-	1,  // 54: raftlock.command.v1.Convert.mode:type_name -> raftlock.command.v1.Mode
-	15, // 55: raftlock.command.v1.Describe.metadata:type_name -> raftlock.command.v1.Pair
-	41, // 56: raftlock.command.v1.ElapseChanged.elapse:type_name -> raftlock.command.v1.Elapse
-	5,  // 57: raftlock.command.v1.Reclaim.how:type_name -> raftlock.command.v1.Reclaim.How
-	6,  // 58: raftlock.command.v1.Standing.state:type_name -> raftlock.command.v1.Standing.State
-	4,  // 59: raftlock.command.v1.Standing.gone:type_name -> raftlock.command.v1.Gone
-	1,  // 60: raftlock.command.v1.Standing.mode:type_name -> raftlock.command.v1.Mode
-	1,  // 61: raftlock.command.v1.Holder.mode:type_name -> raftlock.command.v1.Mode
-	2,  // 62: raftlock.command.v1.Result.code:type_name -> raftlock.command.v1.Code
-	46, // 63: raftlock.command.v1.Result.standings:type_name -> raftlock.command.v1.Standing
-	47, // 64: raftlock.command.v1.Result.holder:type_name -> raftlock.command.v1.Holder
-	49, // 65: raftlock.command.v1.Result.answered:type_name -> raftlock.command.v1.Answered
-	11, // 66: raftlock.command.v1.Result.processes:type_name -> raftlock.command.v1.Process
-	3,  // 67: raftlock.command.v1.Result.limit:type_name -> raftlock.command.v1.Limit
-	48, // 68: raftlock.command.v1.Answered.result:type_name -> raftlock.command.v1.Result
-	69, // [69:69] is the sub-list for method output_type
-	69, // [69:69] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	17, // 5: raftlock.command.v1.Command.acquire:type_name -> raftlock.command.v1.Acquire
+	18, // 6: raftlock.command.v1.Command.release:type_name -> raftlock.command.v1.Release
+	19, // 7: raftlock.command.v1.Command.cancel:type_name -> raftlock.command.v1.Cancel
+	20, // 8: raftlock.command.v1.Command.end:type_name -> raftlock.command.v1.End
+	22, // 9: raftlock.command.v1.Command.reconcile:type_name -> raftlock.command.v1.Reconcile
+	24, // 10: raftlock.command.v1.Command.acknowledge:type_name -> raftlock.command.v1.Acknowledge
+	25, // 11: raftlock.command.v1.Command.join:type_name -> raftlock.command.v1.Join
+	26, // 12: raftlock.command.v1.Command.leave:type_name -> raftlock.command.v1.Leave
+	27, // 13: raftlock.command.v1.Command.revoke:type_name -> raftlock.command.v1.Revoke
+	28, // 14: raftlock.command.v1.Command.plain_acquire:type_name -> raftlock.command.v1.PlainAcquire
+	29, // 15: raftlock.command.v1.Command.plain_renew:type_name -> raftlock.command.v1.PlainRenew
+	30, // 16: raftlock.command.v1.Command.plain_release:type_name -> raftlock.command.v1.PlainRelease
+	31, // 17: raftlock.command.v1.Command.plain_cancel:type_name -> raftlock.command.v1.PlainCancel
+	32, // 18: raftlock.command.v1.Command.jump_tokens:type_name -> raftlock.command.v1.JumpTokens
+	34, // 19: raftlock.command.v1.Command.set_version:type_name -> raftlock.command.v1.SetVersion
+	35, // 20: raftlock.command.v1.Command.set_voters:type_name -> raftlock.command.v1.SetVoters
+	23, // 21: raftlock.command.v1.Command.reconcile_page:type_name -> raftlock.command.v1.ReconcilePage
+	37, // 22: raftlock.command.v1.Command.take:type_name -> raftlock.command.v1.Take
+	38, // 23: raftlock.command.v1.Command.plain_take:type_name -> raftlock.command.v1.PlainTake
+	40, // 24: raftlock.command.v1.Command.convert:type_name -> raftlock.command.v1.Convert
+	42, // 25: raftlock.command.v1.Command.elapse:type_name -> raftlock.command.v1.Elapse
+	46, // 26: raftlock.command.v1.Command.reclaim:type_name -> raftlock.command.v1.Reclaim
+	41, // 27: raftlock.command.v1.Command.describe:type_name -> raftlock.command.v1.Describe
+	45, // 28: raftlock.command.v1.Command.tick:type_name -> raftlock.command.v1.Tick
+	37, // 29: raftlock.command.v1.Command.long_take:type_name -> raftlock.command.v1.Take
+	38, // 30: raftlock.command.v1.Command.long_plain_take:type_name -> raftlock.command.v1.PlainTake
+	43, // 31: raftlock.command.v1.Command.set_minimum:type_name -> raftlock.command.v1.SetMinimum
+	44, // 32: raftlock.command.v1.Command.elapse_changed:type_name -> raftlock.command.v1.ElapseChanged
+	39, // 33: raftlock.command.v1.Command.sole_plain_take:type_name -> raftlock.command.v1.SolePlainTake
+	33, // 34: raftlock.command.v1.Command.raise_tokens:type_name -> raftlock.command.v1.RaiseTokens
+	30, // 35: raftlock.command.v1.Command.plain_exit:type_name -> raftlock.command.v1.PlainRelease
+	39, // 36: raftlock.command.v1.Command.plain_try:type_name -> raftlock.command.v1.SolePlainTake
+	15, // 37: raftlock.command.v1.Command.set_program:type_name -> raftlock.command.v1.SetProgram
+	10, // 38: raftlock.command.v1.Open.agent:type_name -> raftlock.command.v1.Agent
+	11, // 39: raftlock.command.v1.Open.process:type_name -> raftlock.command.v1.Process
+	10, // 40: raftlock.command.v1.Resume.agent:type_name -> raftlock.command.v1.Agent
+	11, // 41: raftlock.command.v1.Resume.process:type_name -> raftlock.command.v1.Process
+	16, // 42: raftlock.command.v1.Acquire.metadata:type_name -> raftlock.command.v1.Pair
+	0,  // 43: raftlock.command.v1.End.reason:type_name -> raftlock.command.v1.EndReason
+	21, // 44: raftlock.command.v1.Reconcile.named:type_name -> raftlock.command.v1.Belief
+	21, // 45: raftlock.command.v1.ReconcilePage.named:type_name -> raftlock.command.v1.Belief
+	11, // 46: raftlock.command.v1.Join.process:type_name -> raftlock.command.v1.Process
+	16, // 47: raftlock.command.v1.PlainAcquire.metadata:type_name -> raftlock.command.v1.Pair
+	1,  // 48: raftlock.command.v1.Terms.mode:type_name -> raftlock.command.v1.Mode
+	17, // 49: raftlock.command.v1.Take.acquire:type_name -> raftlock.command.v1.Acquire
+	36, // 50: raftlock.command.v1.Take.terms:type_name -> raftlock.command.v1.Terms
+	28, // 51: raftlock.command.v1.PlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
+	36, // 52: raftlock.command.v1.PlainTake.terms:type_name -> raftlock.command.v1.Terms
+	28, // 53: raftlock.command.v1.SolePlainTake.acquire:type_name -> raftlock.command.v1.PlainAcquire
+	36, // 54: raftlock.command.v1.SolePlainTake.terms:type_name -> raftlock.command.v1.Terms
+	1,  // 55: raftlock.command.v1.Convert.mode:type_name -> raftlock.command.v1.Mode
+	16, // 56: raftlock.command.v1.Describe.metadata:type_name -> raftlock.command.v1.Pair
+	42, // 57: raftlock.command.v1.ElapseChanged.elapse:type_name -> raftlock.command.v1.Elapse
+	5,  // 58: raftlock.command.v1.Reclaim.how:type_name -> raftlock.command.v1.Reclaim.How
+	6,  // 59: raftlock.command.v1.Standing.state:type_name -> raftlock.command.v1.Standing.State
+	4,  // 60: raftlock.command.v1.Standing.gone:type_name -> raftlock.command.v1.Gone
+	1,  // 61: raftlock.command.v1.Standing.mode:type_name -> raftlock.command.v1.Mode
+	1,  // 62: raftlock.command.v1.Holder.mode:type_name -> raftlock.command.v1.Mode
+	2,  // 63: raftlock.command.v1.Result.code:type_name -> raftlock.command.v1.Code
+	47, // 64: raftlock.command.v1.Result.standings:type_name -> raftlock.command.v1.Standing
+	48, // 65: raftlock.command.v1.Result.holder:type_name -> raftlock.command.v1.Holder
+	50, // 66: raftlock.command.v1.Result.answered:type_name -> raftlock.command.v1.Answered
+	11, // 67: raftlock.command.v1.Result.processes:type_name -> raftlock.command.v1.Process
+	3,  // 68: raftlock.command.v1.Result.limit:type_name -> raftlock.command.v1.Limit
+	49, // 69: raftlock.command.v1.Answered.result:type_name -> raftlock.command.v1.Result
+	70, // [70:70] is the sub-list for method output_type
+	70, // [70:70] is the sub-list for method input_type
+	70, // [70:70] is the sub-list for extension type_name
+	70, // [70:70] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_fsm_command_command_proto_init() }
@@ -4441,6 +4510,7 @@ func file_fsm_command_command_proto_init() {
 		(*Command_RaiseTokens)(nil),
 		(*Command_PlainExit)(nil),
 		(*Command_PlainTry)(nil),
+		(*Command_SetProgram)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4448,7 +4518,7 @@ func file_fsm_command_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_command_command_proto_rawDesc), len(file_fsm_command_command_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   43,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -24,7 +24,7 @@ type Kind struct {
 type From int
 
 const (
-	// FromLeader: only the leader itself. A wrong command would do irreversible harm: exhaust the
+	// FromLeader: only the leader itself. Most of these kinds could do irreversible harm: exhaust the
 	// fencing tokens, lock out older agents, or end a lock early.
 	FromLeader From = iota + 1
 	// FromHost: also an agent that has the cluster's key.
@@ -88,6 +88,7 @@ var kinds = map[reflect.Type]Kind{
 	of[*Command_Open]():          {Version: 1, From: FromTenant, About: AboutSession, Seq: SeqRequired, Overlaps: true},
 	of[*Command_Resume]():        {Version: 1, From: FromTenant, About: AboutSession, Seq: SeqRequired},
 	of[*Command_SetTtl]():        {Version: 1, From: FromTenant, About: AboutSession, Seq: SeqRequired},
+	of[*Command_SetProgram]():    {Version: VersionProgram, From: FromLeader, About: AboutSession, Overlaps: true},
 	of[*Command_Join]():          {Version: 1, From: FromTenant, About: AboutSession, Overlaps: true},
 	of[*Command_Leave]():         {Version: 1, From: FromTenant, About: AboutSession, Vital: true, Overlaps: true},
 	of[*Command_End]():           {Version: 1, From: FromTenant, About: AboutSession, Vital: true, Overlaps: true},

@@ -33,7 +33,7 @@ func TestKindVersion(t *testing.T) {
 	later := map[string]uint32{
 		"set_voters": 2, "reconcile_page": 2, "take": 2, "plain_take": 2, "convert": 2, "elapse": 2, "reclaim": 2, "describe": 2, "tick": 3,
 		"long_take": 4, "long_plain_take": 4, "set_minimum": 4, "elapse_changed": 4,
-		"raise_tokens": 5, "sole_plain_take": 5, "plain_exit": 5, "plain_try": 6,
+		"raise_tokens": 5, "sole_plain_take": 5, "plain_exit": 5, "plain_try": 6, "set_program": 6,
 	}
 	eachKind(func(name string, c *Command, _ protoreflect.Message) {
 		if got, want := KindVersion(c), max(later[name], VersionFirst); got != want {

@@ -27,6 +27,8 @@ const (
 	VersionSafeDefaults = 5
 	// VersionPlainTry is the first version in which a plain try can be cancelled.
 	VersionPlainTry = 6
+	// VersionProgram is the first version in which a session has its program's name.
+	VersionProgram = 6
 
 	// EntryCommandsMax and EntryBytesMax limit one log entry. The state machine skips a larger
 	// entry.
@@ -38,6 +40,8 @@ const (
 	SecretHashBytes = 32
 	NameBytesMax    = names.BytesMax
 	BootIDBytesMax  = 128
+	// ProgramBytesMax limits a program's name, so that a long queue fits into a read's answer.
+	ProgramBytesMax = 64
 	// MetadataBytesMax limits the metadata of one acquire: the sum of all keys and
 	// values.
 	MetadataBytesMax = 4 << 10

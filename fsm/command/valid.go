@@ -90,6 +90,8 @@ func validFields(c *Command) string {
 		return first(validSecret(k.Resume.GetSecretHash()), validAgent(k.Resume.GetAgent()), validProcess(k.Resume.GetProcess()))
 	case *Command_SetTtl:
 		return validTTL(k.SetTtl.GetTtlNanos())
+	case *Command_SetProgram:
+		return validProgram(k.SetProgram.GetName())
 	case *Command_Acquire:
 		return validAcquire(k.Acquire)
 	case *Command_Take, *Command_LongTake:
@@ -237,6 +239,13 @@ func validVoters(n uint32) string {
 		return ""
 	}
 	return fmt.Sprintf("voters: must be 1, 3, 5 or 7, got %d", n)
+}
+
+func validProgram(name string) string {
+	if len(name) > ProgramBytesMax {
+		return fmt.Sprintf("name: must be at most %d bytes, got %d", ProgramBytesMax, len(name))
+	}
+	return text("name", name)
 }
 
 func validSecret(hash []byte) string {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -53,6 +54,7 @@ type config struct {
 	// tracers is nil for the global provider.
 	tracers trace.TracerProvider
 
+	program     string
 	leaseOnExit bool
 	// listPart limits the entries of one Reconcile message. Only tests override listPartMax.
 	listPart int
@@ -144,6 +146,27 @@ func WithGrace(grace time.Duration) Option { return func(c *config) { c.grace = 
 // only if the other system checks it. Close still ends the session at once.
 func WithLeaseOnExit() Option { return func(c *config) { c.leaseOnExit = true } }
 
+// WithProgramName sets the name by which reads and traces show this program as a holder or waiter, such as
+// "checkout". The default is the environment variable OTEL_SERVICE_NAME, or else the base name of the
+// program's file. An empty name hides it. The name decides no access. The agent drops what is not printable,
+// and cuts the rest to 64 bytes.
+func WithProgramName(name string) Option {
+	name = strings.Clone(name)
+	return func(c *config) { c.program = name }
+}
+
+// defaultProgramName does not use os.Args[0], which a parent can set to a whole command line.
+func defaultProgramName() string {
+	if name := os.Getenv("OTEL_SERVICE_NAME"); name != "" {
+		return name
+	}
+	path, err := os.Executable()
+	if err != nil {
+		return ""
+	}
+	return filepath.Base(path)
+}
+
 // WithRand replaces crypto/rand as the source of session ids, secrets and jitter. r must never give
 // two sessions the same bytes.
 func WithRand(r io.Reader) Option { return func(c *config) { c.rand = r } }
@@ -165,6 +188,7 @@ func defaults() config {
 		grace:  DefaultGrace,
 		getpid: os.Getpid,
 
+		program:  defaultProgramName(),
 		listPart: listPartMax,
 	}
 	if os.Getenv("RAFTLOCK_SOCKET") != "" {

@@ -413,14 +413,14 @@ func TestGetKinds(t *testing.T) {
 		`{"name":"a","held":true,"token":7,"owner":"uid:1","agent":"n1","session":"ab","waiters":1,"revoked":false,"metadata":{},"stale":false,` +
 			`"permit":0,"holders":2,"held_by":[{"owner":"uid:1","agent":"n1","session":"ab","token":7,"permit":0,"process":"silent","pid":4,"lease_left":"7s","held_for":"9s","held_at_least":"8s"},` +
 			`{"owner":"uid:1","agent":"n1","session":"ab","token":8,"permit":1,"waits_for":"b","process":"silent","pid":4,"lease_left":"7s","held_for":"9s","held_at_least":"8s"}],` +
-			`"queue":[{"owner":"uid:2","agent":"n2","session":"cd","priority":3,"expected_wait":"40s"}],"ttl":"10s"}`: {
+			`"queue":[{"owner":"uid:2","agent":"n2","session":"cd","priority":3,"expected_wait":"40s"}],"pid":4,"ttl":"10s"}`: {
 			Held: true, Mode: raftlockv1.Mode_MODE_PERMIT, Holder: holder(7, 0, ""), Holders: 2, Waiters: 1, TtlNanos: 10e9,
 			HeldBy: []*raftlockv1.Holder{holder(7, 0, ""), holder(8, 1, "b")},
 			Queue:  []*raftlockv1.Waiter{{Owner: "uid:2", Agent: "n2", Session: []byte{0xcd}, Priority: 3, ExpectedWaitNanos: 40e9}}},
 		`{"name":"a","held":true,"token":7,"owner":"uid:1","agent":"n1","session":"ab","waiters":0,"revoked":false,"metadata":{},"stale":false,` +
-			`"shared":true,"ttl":"10s"}`: {Held: true, Mode: raftlockv1.Mode_MODE_SHARED, Holder: holder(7, 0, ""), Holders: 1, TtlNanos: 10e9},
+			`"shared":true,"pid":4,"ttl":"10s"}`: {Held: true, Mode: raftlockv1.Mode_MODE_SHARED, Holder: holder(7, 0, ""), Holders: 1, TtlNanos: 10e9},
 		`{"name":"a","held":true,"token":7,"owner":"uid:1","agent":"n1","session":"ab","waiters":0,"revoked":false,"metadata":{},"stale":false,` +
-			`"ttl":"10s","kept":"90s"}`: {Held: true, Holder: holder(7, 0, ""), Holders: 1, TtlNanos: 10e9, KeptNanos: 90e9},
+			`"pid":4,"ttl":"10s","kept":"90s"}`: {Held: true, Holder: holder(7, 0, ""), Holders: 1, TtlNanos: 10e9, KeptNanos: 90e9},
 	} {
 		lock = answer
 		info, err := c.Get(soon(t), "a", WithPeople())

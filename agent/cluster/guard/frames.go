@@ -97,6 +97,9 @@ func (s *Sidecar) admit(c *command.Command, state *fsm.State) *command.Result {
 	if r := s.checkSession(c, state); r != nil {
 		return r
 	}
+	if c.GetSetProgram() != nil { // it is part of an acquire, which is counted and audited
+		return s.checkMemory(c, state)
+	}
 	if s.farOverMemory(state) {
 		c.AckAbove = nil // the state machine may ignore these too (command.SinglesMax)
 	}

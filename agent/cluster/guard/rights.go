@@ -138,19 +138,20 @@ func (s *Sidecar) checkQuery(q *linkpb.Query) *command.Result {
 // hide removes the names of foreign locks, the ids and commands of foreign processes, and the numbers of permits
 // that they asked for, from an outgoing frame.
 func (s *Sidecar) hide(f *link.Down) {
-	if p := f.GetProposed(); p.GetHolderPid() != 0 && fsm.TenantOf(p.HeldBy.GetOwner()) != s.tenant.Name {
-		p.HolderPid = 0
+	// Only the owner of a session tells its tenant. A plain hold has no process, and its command is in its metadata.
+	if p := f.GetProposed(); p.GetHeldBy().GetAgent() != "" && fsm.TenantOf(p.HeldBy.Owner) != s.tenant.Name {
+		p.HolderPid, p.HolderCommand = 0, ""
 	}
 	for _, lock := range f.GetQuery().GetLocks() {
 		if fsm.TenantOf(lock.Identity) != s.tenant.Name {
-			lock.Permits = 0
+			lock.Pid, lock.Command, lock.Permits = 0, "", 0
 		}
 		for _, h := range lock.HeldBy {
 			if !s.tenant.Has(h.WaitsFor) {
 				h.WaitsFor, h.WaitsForOwner = "", ""
 			}
 			if fsm.TenantOf(h.Identity) != s.tenant.Name {
-				h.Pid, h.Permits = 0, 0
+				h.Pid, h.Command, h.Permits = 0, "", 0
 			}
 		}
 		for _, w := range lock.Queue {

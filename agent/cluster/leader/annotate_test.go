@@ -58,8 +58,8 @@ func TestTenantSeesOnlyItsPids(t *testing.T) {
 		for reader, want := range map[*sidecar]int32{bank: 4711, host: 4711, shop: 0} {
 			for _, q := range []*linkpb.Query{get("both/x"), list("both/")} {
 				lock := reader.ask(q).Locks[0]
-				if got := lock.HeldBy[0].Pid; got != want {
-					t.Errorf("%s sees the pid %d, want %d", reader.hello.Agent, got, want)
+				if got := lock.HeldBy[0].Pid; got != want || lock.Pid != want {
+					t.Errorf("%s sees the pids %d and %d, want %d", reader.hello.Agent, got, lock.Pid, want)
 				}
 				if w := lock.Queue[0]; w.Pid != want || (w.Command == "pay") != (want != 0) {
 					t.Errorf("%s sees the waiter %v", reader.hello.Agent, w)

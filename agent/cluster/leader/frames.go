@@ -135,6 +135,7 @@ func (d *downlink) proposeFor(p *linkpb.Propose) bool {
 		d.Send(proposedFrame(&linkpb.Proposed{Id: p.Id, Outcome: linkpb.Proposed_OUTCOME_APPLIED, Result: r}))
 		return true
 	}
+	d.proposeProgram(c, p.Program)
 	var t *traced
 	arrived := time.Now()
 	proposal, undo, ok := d.filter.Reserve(consensus.Proposal{

@@ -65,7 +65,7 @@ func TestKindsFromLinks(t *testing.T) {
 		"take": true, "plain_take": true, "convert": true, "describe": true, "long_take": true, "long_plain_take": true, "set_minimum": true,
 		"revoke": true, "set_voters": true, // administrators, on any host
 		"reclaim":   true, // also from users: each agent knows its own, and what they may do
-		"establish": false, "jump_tokens": false, "raise_tokens": false, "set_version": false, "elapse": false, "elapse_changed": false, "tick": false,
+		"establish": false, "jump_tokens": false, "raise_tokens": false, "set_version": false, "elapse": false, "elapse_changed": false, "tick": false, "set_program": false,
 	}
 	message := (&command.Command{}).ProtoReflect()
 	kinds := message.Descriptor().Oneofs().ByName("kind").Fields()

@@ -33,7 +33,7 @@ func (l *Leader) nameHolder(c *command.Command, f *linkpb.Proposed, t *traced) {
 			if refusedBy == nil {
 				f.HeldBy = info.Holder
 			}
-			f.HolderPid, f.HolderCommand = query.ProcessOf(info, view)
+			f.HolderPid, f.HolderCommand = query.HolderPID(info, view), info.Command
 		}
 	})
 }

@@ -19,7 +19,7 @@ var decisions = []struct{ why, fields string }{
 	{"limited in size, and only shown to the operator", "Login: pins"},
 	{"shown to the operator, and compared only with the tenant's own tokens", "Beat: token_in_file"},
 	{"ignored, with all that it contains", "Hello: server relayed; Beat: applied leaving marked leaving_nanos stalled starting vitals unverified catching_up unreached preferred_wait_nanos"},
-	{"refused, with all that it contains", "Command: establish jump_tokens raise_tokens set_version set_voters elapse elapse_changed tick; Query: counts"},
+	{"refused, with all that it contains", "Command: establish jump_tokens raise_tokens set_version set_voters elapse elapse_changed tick set_program; Query: counts"},
 	{"a kind that guard/rights.go knows, or a part of one",
 		"Up: beat propose query; Propose: command; Query: get list sessions watch tenant; Take: acquire terms; PlainTake: acquire terms; SolePlainTake: acquire terms; Open: agent; Resume: agent;" +
 			"Command: open resume set_ttl acquire release cancel end reconcile acknowledge join leave revoke plain_acquire plain_renew plain_release plain_exit plain_cancel " +
@@ -30,7 +30,7 @@ var decisions = []struct{ why, fields string }{
 	{"must be a session of the tenant, with its current attachment", "Command: session attachment"},
 	{"only the reasons of a client", "End: reason"},
 	{"concerns only the tenant's session, and counts as its memory",
-		"Command: seq ack_mark ack_above; Open: secret_hash ttl_nanos process lease_on_exit; Resume: secret_hash process; SetTTL: ttl_nanos;" +
+		"Propose: program; Command: seq ack_mark ack_above; Open: secret_hash ttl_nanos process lease_on_exit; Resume: secret_hash process; SetTTL: ttl_nanos;" +
 			"Process: pid start_ticks boot_id pid_namespace initial_namespace id pidfd_inode; Release: hold token lost; Cancel: target;" +
 			"Reconcile: next named; ReconcilePage: from next named; Belief: seq token; Join: secret_hash process; Leave: process;" +
 			"Convert: hold token mode; Describe: hold token metadata; SetMinimum: hold token least_nanos"},
@@ -46,7 +46,7 @@ var decisions = []struct{ why, fields string }{
 			"TenantUse: name sidecars sidecars_max memory_bytes memory_bytes_max requests_per_second_max requests refusals token_in_file_unknown"},
 	{"hidden, with all that it contains", "Welcome: first_prefixes; BeatAnswer: applied membership mark awaits behind rival; QueryAnswer: counts"},
 	{"hidden if the lock is foreign", "LockHolder: waits_for waits_for_owner"},
-	{"hidden if the holder or waiter is foreign", "Proposed: holder_pid; LockInfo: permits; LockHolder: pid permits; LockWaiter: pid command"},
+	{"hidden if the holder or waiter is foreign", "Proposed: holder_pid holder_command; LockInfo: pid command permits; LockHolder: pid command permits; LockWaiter: pid command"},
 	{"shows only how busy the cluster is", "BeatAnswer: links; Proposed: applied replication_nanos queued_nanos; QueryAnswer: index next_session; LockChanges: position missed applied since_unix_nanos; Position: index number; LockWaiter: arrival"},
 	{"about the tenant's own request or session",
 		"Down: beat proposed notice query; BeatAnswer: number; Proposed: id outcome result confirmed holds; Answered: seq result;" +
@@ -54,7 +54,7 @@ var decisions = []struct{ why, fields string }{
 			"Standing: seq state lock token position revoked gone mode permit asked by reason; Notice: session attachment standing ended moved ending stirred;" +
 			"QueryAnswer: id ok detail stale sessions tenant refusal; SessionInfo: session attachment incarnation lease_on_exit processes"},
 	{"about a lock within the prefixes",
-		"Proposed: holder held_by holder_command; Result: holder; Holder: session owner agent token mode permit; QueryAnswer: locks next changes; LockChanges: changes;" +
+		"Proposed: holder held_by; Result: holder; Holder: session owner agent token mode permit; QueryAnswer: locks next changes; LockChanges: changes;" +
 			"LockChange: position what lock holder gone ended unix_nanos identity; LockHolder: holder process lease_left_nanos held_nanos held_at_least_nanos identity;" +
 			"LockInfo: lock holder revoked waiters metadata ttl_nanos lease_left_nanos identity holders kept_nanos held_by queue;" +
 			"LockWaiter: waiter priority expected_wait_nanos identity waited_nanos"},

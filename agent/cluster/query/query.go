@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"strconv"
-	"strings"
 
 	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/consensus"
@@ -116,13 +115,13 @@ func lockInfo(i fsm.LockInfo, view *fsm.View) *linkpb.LockInfo {
 	l := &linkpb.LockInfo{
 		Lock: i.Lock, Holder: i.Holder, Revoked: i.Revoked, Waiters: i.Waiters,
 		Metadata: i.Metadata, TtlNanos: i.TTLNanos, Identity: i.Identity, Holders: i.Holders,
-		Permits: view.Permits(i.Lock, i.Holder),
+		Permits: view.Permits(i.Lock, i.Holder), Pid: HolderPID(i, view), Command: i.Command,
 	}
 	if l.Identity == "" { // the lock is only kept
 		l.Identity = view.User(i.Holder)
 	}
-	for _, h := range i.HeldBy {
-		l.HeldBy = append(l.HeldBy, &linkpb.LockHolder{Holder: h, Identity: view.User(h), Permits: view.Permits(i.Lock, h)})
+	for k, h := range i.HeldBy {
+		l.HeldBy = append(l.HeldBy, &linkpb.LockHolder{Holder: h, Identity: view.User(h), Permits: view.Permits(i.Lock, h), Command: i.Commands[k]})
 	}
 	return l
 }
@@ -142,7 +141,7 @@ const (
 // is itself waiting for.
 func addPeople(l *linkpb.LockInfo, view *fsm.View, limit int) {
 	if len(l.HeldBy) == 0 {
-		l.HeldBy = []*linkpb.LockHolder{{Holder: l.Holder, Identity: l.Identity, Permits: l.Permits}}
+		l.HeldBy = []*linkpb.LockHolder{{Holder: l.Holder, Identity: l.Identity, Permits: l.Permits, Command: l.Command}}
 	}
 	l.HeldBy = l.HeldBy[:min(limit, len(l.HeldBy))]
 	for _, h := range l.HeldBy {
@@ -151,7 +150,7 @@ func addPeople(l *linkpb.LockInfo, view *fsm.View, limit int) {
 	}
 	for _, w := range view.Queue(l.Lock, limit) {
 		l.Queue = append(l.Queue, &linkpb.LockWaiter{
-			Waiter: w.By, Priority: w.Priority, Identity: view.User(w.By), Arrival: w.Arrival, Pid: waiterPID(w, view), Command: shortCommand(w.Metadata("command")),
+			Waiter: w.By, Priority: w.Priority, Identity: view.User(w.By), Arrival: w.Arrival, Pid: waiterPID(w, view), Command: w.Command,
 		})
 	}
 }
@@ -171,28 +170,16 @@ func waiterPID(w fsm.Wait, view *fsm.View) int32 {
 	return int32(pid)
 }
 
-// commandBytesMax limits a waiter's command, so that a long queue fits into an answer.
-const commandBytesMax = 64
-
-func shortCommand(name string) string {
-	return strings.ToValidUTF8(name[:min(len(name), commandBytesMax)], "")
-}
-
-// ProcessOf returns the process id and the command that a read shows for a lock's holder. It is cheap enough for
-// each acquire, so it omits the id if it would have to search many waits of the holder's session.
-func ProcessOf(info fsm.LockInfo, view *fsm.View) (pid int32, name string) {
+// HolderPID returns the process id that a read shows for a lock's holder. It is cheap enough for each
+// acquire and each lock of a list, so it returns 0 if it would have to search many waits of the holder's session.
+func HolderPID(info fsm.LockInfo, view *fsm.View) int32 {
 	const waitsMax = 64
-	for _, p := range info.Metadata {
-		if p.Key == "command" {
-			name = shortCommand(p.Value)
-		}
-	}
-	if id := info.Holder.GetSession(); len(id) == len(fsm.ID{}) {
+	if id := info.Holder.GetSession(); len(id) == len(fsm.ID{}) && !info.Plain {
 		if s, _ := view.Session(fsm.ID(id)); s.Waits <= waitsMax {
-			pid = pidOf(id, view)
+			return pidOf(id, view)
 		}
 	}
-	return pid, name
+	return 0
 }
 
 // pidOf returns the id of the process that opened a session or, if that one has exited, of the oldest

@@ -1859,7 +1859,10 @@ type Propose struct {
 	Exited bool `protobuf:"varint,9,opt,name=exited,proto3" json:"exited,omitempty"`
 	// For a plain acquire that does not wait: the request id by which the agent can cancel it. From cluster version 6,
 	// the leader logs the command as plain_try.
-	TryName       string `protobuf:"bytes,10,opt,name=try_name,json=tryName,proto3" json:"try_name,omitempty"`
+	TryName string `protobuf:"bytes,10,opt,name=try_name,json=tryName,proto3" json:"try_name,omitempty"`
+	// For a session's acquire: the name of its program, until one acquire has been answered. From cluster
+	// version 6, the leader logs a set_program before the acquire.
+	Program       string `protobuf:"bytes,11,opt,name=program,proto3" json:"program,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1960,6 +1963,13 @@ func (x *Propose) GetExited() bool {
 func (x *Propose) GetTryName() string {
 	if x != nil {
 		return x.TryName
+	}
+	return ""
+}
+
+func (x *Propose) GetProgram() string {
+	if x != nil {
+		return x.Program
 	}
 	return ""
 }
@@ -2983,7 +2993,7 @@ type Proposed struct {
 	// For an acquire: how long it waited for disks and other voters, and the rest of its time at the leader.
 	ReplicationNanos uint64 `protobuf:"varint,9,opt,name=replication_nanos,json=replicationNanos,proto3" json:"replication_nanos,omitempty"`
 	QueuedNanos      uint64 `protobuf:"varint,10,opt,name=queued_nanos,json=queuedNanos,proto3" json:"queued_nanos,omitempty"`
-	// The process of held_by, and the first 64 bytes of "command" in its metadata, as far as a read shows them.
+	// The process and the command of held_by, as far as a read shows them.
 	HolderPid     int32  `protobuf:"varint,11,opt,name=holder_pid,json=holderPid,proto3" json:"holder_pid,omitempty"`
 	HolderCommand string `protobuf:"bytes,12,opt,name=holder_command,json=holderCommand,proto3" json:"holder_command,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3568,6 +3578,8 @@ type LockInfo struct {
 	Queue  []*LockWaiter `protobuf:"bytes,12,rep,name=queue,proto3" json:"queue,omitempty"`
 	// As in LockHolder, for holder.
 	Permits       uint32 `protobuf:"varint,13,opt,name=permits,proto3" json:"permits,omitempty"`
+	Pid           int32  `protobuf:"varint,14,opt,name=pid,proto3" json:"pid,omitempty"`
+	Command       string `protobuf:"bytes,15,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3693,6 +3705,20 @@ func (x *LockInfo) GetPermits() uint32 {
 	return 0
 }
 
+func (x *LockInfo) GetPid() int32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
+func (x *LockInfo) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
 type LockHolder struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Holder *command.Holder        `protobuf:"bytes,1,opt,name=holder,proto3" json:"holder,omitempty"`
@@ -3712,6 +3738,7 @@ type LockHolder struct {
 	Pid              int32  `protobuf:"varint,9,opt,name=pid,proto3" json:"pid,omitempty"`
 	// As in raftlock.v1.Holder.
 	Permits       uint32 `protobuf:"varint,10,opt,name=permits,proto3" json:"permits,omitempty"`
+	Command       string `protobuf:"bytes,11,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3814,6 +3841,13 @@ func (x *LockHolder) GetPermits() uint32 {
 		return x.Permits
 	}
 	return 0
+}
+
+func (x *LockHolder) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
 }
 
 type LockWaiter struct {
@@ -6569,7 +6603,7 @@ const file_agent_link_linkpb_link_proto_rawDesc = "" +
 	"\x0eentries_digest\x18\x05 \x01(\tR\rentriesDigestJ\x04\b\x03\x10\x04R\aproblem\"_\n" +
 	"\rTenantProblem\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12.\n" +
-	"\afinding\x18\x04 \x01(\v2\x14.raftlock.v1.FindingR\afindingJ\x04\b\x02\x10\x03J\x04\b\x03\x10\x04\"\xc0\x02\n" +
+	"\afinding\x18\x04 \x01(\v2\x14.raftlock.v1.FindingR\afindingJ\x04\b\x02\x10\x03J\x04\b\x03\x10\x04\"\xda\x02\n" +
 	"\aPropose\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.raftlock.command.v1.CommandR\acommand\x12-\n" +
@@ -6582,7 +6616,8 @@ const file_agent_link_linkpb_link_proto_rawDesc = "" +
 	"\x06unsure\x18\b \x01(\bR\x06unsure\x12\x16\n" +
 	"\x06exited\x18\t \x01(\bR\x06exited\x12\x19\n" +
 	"\btry_name\x18\n" +
-	" \x01(\tR\atryNameB\b\n" +
+	" \x01(\tR\atryName\x12\x18\n" +
+	"\aprogram\x18\v \x01(\tR\aprogramB\b\n" +
 	"\x06_since\"I\n" +
 	"\x05Trace\x12 \n" +
 	"\vtraceparent\x18\x01 \x01(\tR\vtraceparent\x12\x1e\n" +
@@ -6736,7 +6771,7 @@ const file_agent_link_linkpb_link_proto_rawDesc = "" +
 	"attachment\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12\"\n" +
 	"\rlease_on_exit\x18\x04 \x01(\bR\vleaseOnExit\x12:\n" +
-	"\tprocesses\x18\x05 \x03(\v2\x1c.raftlock.command.v1.ProcessR\tprocesses\"\xf9\x03\n" +
+	"\tprocesses\x18\x05 \x03(\v2\x1c.raftlock.command.v1.ProcessR\tprocesses\"\xa5\x04\n" +
 	"\bLockInfo\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\tR\x04lock\x123\n" +
 	"\x06holder\x18\x02 \x01(\v2\x1b.raftlock.command.v1.HolderR\x06holder\x12\x18\n" +
@@ -6752,8 +6787,10 @@ const file_agent_link_linkpb_link_proto_rawDesc = "" +
 	" \x01(\x04R\tkeptNanos\x125\n" +
 	"\aheld_by\x18\v \x03(\v2\x1c.raftlock.link.v1.LockHolderR\x06heldBy\x122\n" +
 	"\x05queue\x18\f \x03(\v2\x1c.raftlock.link.v1.LockWaiterR\x05queue\x12\x18\n" +
-	"\apermits\x18\r \x01(\rR\apermitsB\x13\n" +
-	"\x11_lease_left_nanos\"\xfa\x02\n" +
+	"\apermits\x18\r \x01(\rR\apermits\x12\x10\n" +
+	"\x03pid\x18\x0e \x01(\x05R\x03pid\x12\x18\n" +
+	"\acommand\x18\x0f \x01(\tR\acommandB\x13\n" +
+	"\x11_lease_left_nanos\"\x94\x03\n" +
 	"\n" +
 	"LockHolder\x123\n" +
 	"\x06holder\x18\x01 \x01(\v2\x1b.raftlock.command.v1.HolderR\x06holder\x12\x1b\n" +
@@ -6767,7 +6804,8 @@ const file_agent_link_linkpb_link_proto_rawDesc = "" +
 	"\x13held_at_least_nanos\x18\b \x01(\x04R\x10heldAtLeastNanos\x12\x10\n" +
 	"\x03pid\x18\t \x01(\x05R\x03pid\x12\x18\n" +
 	"\apermits\x18\n" +
-	" \x01(\rR\apermitsB\x13\n" +
+	" \x01(\rR\apermits\x12\x18\n" +
+	"\acommand\x18\v \x01(\tR\acommandB\x13\n" +
 	"\x11_lease_left_nanos\"\x92\x02\n" +
 	"\n" +
 	"LockWaiter\x123\n" +

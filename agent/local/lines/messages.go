@@ -16,12 +16,12 @@ import (
 
 const (
 	// protocol is the number in welcome. Protocol 2 added the op "change", and minimum times of more
-	// than a day. Protocol 3 added "lost" and "cause" to "unlock".
-	protocol = 3
+	// than a day. Protocol 3 added "lost" and "cause" to "unlock", and protocol 4 the op "program".
+	protocol = 4
 	// numberMax is the largest integer that every JSON parser represents exactly.
 	numberMax = 1<<53 - 1
-	// requestBytesMax limits every message but hello. The longest valid message is under half this
-	// size.
+	// requestBytesMax limits every message but hello and program. The longest valid message is under
+	// half this size.
 	requestBytesMax = 64 << 10
 	keyBytesMin     = 32
 	keyBytesMax     = 128
@@ -96,6 +96,11 @@ type changeMessage struct {
 	head
 	Token       uint64  `json:"token"`
 	HoldAtLeast *uint64 `json:"hold_at_least_ms"`
+}
+
+type programMessage struct {
+	head
+	Name string `json:"name"`
 }
 
 type pingMessage struct {

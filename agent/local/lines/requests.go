@@ -47,6 +47,8 @@ type state struct {
 	first          *api.SessionRequest // the open or resume, then the reconcile
 	ends, acquires []*api.SessionRequest
 	beat, ack      bool
+	// program is the name that goes with the next request.
+	program []byte
 	// closing is set when the client sends close, and ended when the Host has received it.
 	closing, ended bool
 
@@ -95,12 +97,14 @@ func (c *conn) take(line []byte) error {
 		return c.takeUnlock(line)
 	case h.Op == "change":
 		return c.takeChange(h.ID, line)
+	case h.Op == "program":
+		return c.takeProgram(line)
 	case h.Op == "ping":
 		return c.takePing(line)
 	case h.Op == "close":
 		return c.takeClose(line)
 	}
-	return fmt.Errorf(`after hello, op must be "lock", "unlock", "change", "ping" or "close", got %.40q`, h.Op)
+	return fmt.Errorf(`after hello, op must be "lock", "unlock", "change", "program", "ping" or "close", got %.40q`, h.Op)
 }
 
 // takeHello opens a session if the id is 1, and resumes it otherwise.
@@ -257,6 +261,17 @@ func (c *conn) cancel(id uint64) {
 	c.push(&c.ends, &api.SessionRequest{Request: &api.SessionRequest_Cancel{Cancel: &api.Cancel{Target: id}}})
 }
 
+// takeProgram accepts any text, of any length, because the application may not have chosen it.
+func (c *conn) takeProgram(line []byte) error {
+	var m programMessage
+	if err := strictDecoder(line).Decode(&m); err != nil {
+		return explain(err)
+	}
+	c.CountMemory(len(m.Name) - len(c.program))
+	c.program = []byte(m.Name)
+	return nil
+}
+
 func (c *conn) takePing(line []byte) error {
 	var m pingMessage
 	if err := decodeRequest(line, &m); err != nil {
@@ -320,6 +335,10 @@ func (c *conn) nextWithAcks() *api.SessionRequest {
 		return nil
 	}
 	c.ack, r.AckMark = false, c.mark
+	if c.program != nil {
+		c.CountMemory(-len(c.program))
+		r.ProgramName, c.program = c.program, nil
+	}
 	// A long list goes only with some requests, or its cost would grow with the square of their number.
 	const listShare, unlistedMax = 16, 128
 	c.unlisted++

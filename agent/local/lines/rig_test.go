@@ -25,7 +25,7 @@ const (
 	start = 100 * time.Second
 	open  = `{"op":"hello","id":1,"key":"` + key + `","ttl_ms":10000,"now":5000}`
 	// welcome answers a hello with key.
-	welcome = `{"op":"welcome","protocol":3,"session":"ba1c732e80cb502b8a31514ff8812540"}`
+	welcome = `{"op":"welcome","protocol":4,"session":"ba1c732e80cb502b8a31514ff8812540"}`
 )
 
 // resume returns a hello with id 9, whose deadline is 4 s ahead.

@@ -50,7 +50,7 @@ var (
 	nameFields = strings.Fields(`lock locks LockInfo.name Holder.waits_for after next prefix pattern`)
 	// Errors and audit events have the cluster's names. The filters of a force-release are only logged, as they were given.
 	otherFields = strings.Fields(`detail owner user agent waits_for_owner metadata by why request_id traceparent tracestate
-		MayRequest.verb MayRequest.unit MayRequest.pod MayResponse.text Waiter.command
+		MayRequest.verb MayRequest.unit MayRequest.pod MayResponse.text Waiter.command Holder.command
 		ForceReleaseHoldsRequest.filters ForceReleaseHoldsRequest.tenant`)
 )
 

@@ -404,13 +404,13 @@ func apiLock(l *linkpb.LockInfo) *api.LockInfo {
 		Mode: api.Mode(l.Holder.GetMode()), Holders: l.Holders, KeptNanos: l.KeptNanos,
 	}
 	if out.Holder != nil {
-		out.Holder.Permits = l.Permits
+		out.Holder.Permits, out.Holder.Pid, out.Holder.Command = l.Permits, l.Pid, l.Command
 	}
 	for _, h := range l.HeldBy {
 		holder := holderWithUser(l.Lock, h.Holder, h.Identity)
 		holder.WaitsFor, holder.WaitsForOwner = h.WaitsFor, h.WaitsForOwner
 		holder.LeaseLeftNanos, holder.HeldNanos = h.LeaseLeftNanos, h.HeldNanos
-		holder.HeldAtLeastNanos, holder.Pid, holder.Permits = h.HeldAtLeastNanos, h.Pid, h.Permits
+		holder.HeldAtLeastNanos, holder.Pid, holder.Permits, holder.Command = h.HeldAtLeastNanos, h.Pid, h.Permits, h.Command
 		if len(holder.Session) > 0 {
 			holder.Process = api.Process(h.Process)
 		}

@@ -64,6 +64,7 @@ func (h *Host) open(
 	}
 	s.noteSequence(q.Seq)
 	s.acks.note(r)
+	s.program.note(r.ProgramName)
 	s.longLists = q.LongLists
 	s.opener.beat(q.ClockNanos, now)
 	if !s.attachment.wasAccepted() {
@@ -89,6 +90,7 @@ func (h *Host) resume(q *api.Resume, r *api.SessionRequest, str *stream, peer Pe
 	}
 	s.noteSequence(q.Seq)
 	s.acks.note(r)
+	s.program.note(r.ProgramName)
 	s.longLists = q.LongLists
 	s.opener.beat(q.ClockNanos, now)
 	s.resync.resumed()

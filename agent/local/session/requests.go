@@ -89,7 +89,7 @@ func (s *session) propose(c *command.Command, p pending) (id uint64) {
 	}
 	out.AckMark, out.AckAbove = s.acks.forCommand(p.what)
 	p.session, p.attachment = s, s.attachment.number
-	return s.host.up.Propose(&linkpb.Propose{Command: out, Trace: p.trace}, p)
+	return s.host.up.Propose(&linkpb.Propose{Command: out, Trace: p.trace, Program: s.programBeside(c)}, p)
 }
 
 // setTTL proposes a new TTL. A smaller TTL lowers the holder deadline before the proposal is sent.
@@ -136,6 +136,7 @@ const attemptsAtAnswersLimit = 4
 
 // requestAnswered handles the result of a request that the application made.
 func (s *session) requestAnswered(e *entry, r *command.Result, now time.Duration) {
+	s.program.answered(e.seq, r)
 	if r.Limit == command.Limit_LIMIT_ANSWERS && e.acquire && e.delivery.Attempts() < attemptsAtAnswersLimit {
 		s.resync.park()
 		return

@@ -136,6 +136,7 @@ func (s *session) handleOpener(p *process, str *stream, r *api.SessionRequest) b
 	now := s.host.readClock()
 	s.lease.expire(now)
 	s.acks.note(r)
+	s.program.note(r.ProgramName)
 	switch q := r.Request.(type) {
 	case *api.SessionRequest_Beat:
 		p.beat(q.Beat.ClockNanos, now)

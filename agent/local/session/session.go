@@ -20,6 +20,8 @@ type session struct {
 	joined    []*process
 	unwatched []*command.Process
 
+	program program
+
 	attachment attachment
 	resync     resync
 	// holdsAtResume is how many holds the cluster had when it answered the latest resume.

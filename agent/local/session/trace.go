@@ -10,6 +10,7 @@ import (
 	"github.com/raftlock/raftlock/agent/local/uplink"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/api/reasons"
+	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/internal/telemetry/tracing"
 )
@@ -32,6 +33,9 @@ func (s *session) startSpans(e *entry, t *api.Trace) *uplink.Spans {
 		if a := command.AcquireOf(e.cmd); a != nil && !slices.ContainsFunc(a.Metadata, asksForAnonymity) {
 			if pid := s.holderOf(e).PID; pid != 0 {
 				serve.SetAttributes(tracing.PID.Int(int(pid)))
+			}
+			if name := fsm.CommandOf(e.job, s.program.name); name != "" {
+				serve.SetAttributes(tracing.Command.String(name))
 			}
 		}
 	}

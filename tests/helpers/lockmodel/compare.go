@@ -22,7 +22,7 @@ func (m *Model) compareSessions(s *fsm.State) (err error) {
 	s.Sessions(func(i fsm.SessionInfo) bool {
 		n++
 		x := m.sessions[i.ID]
-		if x == nil || x.att != i.Attachment || x.inc != i.Incarnation || x.agent != i.Agent || x.ttl != i.TTLNanos ||
+		if x == nil || x.att != i.Attachment || x.inc != i.Incarnation || x.agent != i.Agent || x.ttl != i.TTLNanos || x.program != i.Program ||
 			x.mark != i.Mark || i.Answers != len(x.done) || i.Owner != x.owner || i.Lock != x.lock || !slices.Equal(i.Processes, x.processes) {
 			err = fmt.Errorf("session %+v, want %+v", i, x)
 		}

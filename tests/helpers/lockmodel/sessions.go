@@ -25,6 +25,7 @@ type session struct {
 	done        map[uint64]done
 	claims      map[uint64]*claim // by sequence
 	identity    string
+	program     string
 	owner, lock string // only of a plain session
 	acquire     string // the id of its acquire, if it has one
 	made        uint64
@@ -138,6 +139,10 @@ func (m *Model) effect(x *session, c *command.Command) (r *command.Result, kind 
 		x.ttl = k.SetTtl.TtlNanos
 		m.tell(x, fsm.Event{Kind: fsm.EventTTL, TTLNanos: x.ttl})
 		return &command.Result{Code: command.Code_CODE_OK, TtlNanos: x.ttl}, "ttl"
+	case *command.Command_SetProgram:
+		if x.program == "" {
+			x.program = k.SetProgram.Name
+		}
 	case *command.Command_Join:
 		m.join(x, processOf(k.Join.Process))
 		return &command.Result{Code: command.Code_CODE_OK, Attachment: x.att, Incarnation: x.inc, TtlNanos: x.ttl}, ""

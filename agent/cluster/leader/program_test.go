@@ -1,0 +1,75 @@
+package leader
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/raftlock/raftlock/agent/link"
+	"github.com/raftlock/raftlock/agent/link/linkpb"
+	"github.com/raftlock/raftlock/fsm/command"
+)
+
+// named sends a command with a program's name beside it.
+func (s *sidecar) named(c *command.Command, program string) *command.Result {
+	s.lastID++
+	s.up <- []*link.Up{{Frame: &linkpb.Up_Propose{Propose: &linkpb.Propose{Id: s.lastID, Command: c, Program: program}}}}
+	return s.result(s.lastID)
+}
+
+// A name that cannot be stored costs nobody a lock.
+func TestProgramIsLoggedAsTheVersionAllows(t *testing.T) {
+	for _, c := range []struct {
+		version    uint32
+		name, want string
+	}{{5, "checkout", ""}, {6, "checkout", "checkout"}, {6, "a\nb", ""}, {6, strings.Repeat("x", 65), ""}} {
+		synctest.Test(t, func(t *testing.T) {
+			v := newVoter(t)
+			v.start()
+			defer v.stop()
+			v.apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: c.version}}})
+			a := v.host("a")
+			if r := a.named(a.open(idOf("s")).acquire("x"), c.name); !holds(r) {
+				t.Fatalf("%+v: the acquire is answered %v", c, r)
+			}
+			if got := a.ask(get("x")).Locks[0].Command; got != c.want {
+				t.Errorf("%+v: the holder is %q", c, got)
+			}
+		})
+	}
+}
+
+func TestTenantSeesOnlyItsPrograms(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		v.apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: command.VersionProgram}}})
+		shop, bank, host := v.connect(tenant("shop"), "a"), v.connect(tenant("bank"), "a"), v.host("h")
+		bank.named(bank.open(idOf("holder")).acquire("both/x"), "ledger")
+		bank.named(bank.open(idOf("waiter")).acquire("both/x"), "ledger")
+		for reader, want := range map[*sidecar]string{bank: "ledger", host: "ledger", shop: ""} {
+			asked := reader.post(reader.open(idOf(fmt.Sprintf("%p", reader))).acquire("both/x"))
+			answer := reader.await(func(f *link.Down) bool { return f.GetProposed().GetId() == asked }).GetProposed()
+			if answer.HeldBy == nil || answer.HolderCommand != want {
+				t.Errorf("%s is answered %v, want %q", reader.hello.Agent, answer, want)
+			}
+			for _, q := range []*linkpb.Query{get("both/x"), list("both/")} {
+				if l := reader.ask(q).Locks[0]; l.Command != want || l.HeldBy[0].Command != want || l.Queue[0].Command != want {
+					t.Errorf("%s reads %v, want %q", reader.hello.Agent, l, want)
+				}
+			}
+		}
+	})
+}
+
+func TestTenantNamesOnlyItsSessions(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		v.apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: command.VersionProgram}}})
+		shop, bank := v.connect(tenant("shop"), "a"), v.connect(tenant("bank"), "a")
+		s := bank.open(idOf("s"))
+		bank.ok(s.acquire("both/x"))
+		shop.named(s.acquire("both/y"), "forged")
+		if got := bank.ask(get("both/x")).Locks[0].Command; got != "" {
+			t.Errorf("another tenant has named the session %q", got)
+		}
+	})
+}

@@ -1,0 +1,33 @@
+package fsm
+
+import (
+	"strings"
+
+	"github.com/raftlock/raftlock/fsm/command"
+)
+
+// setProgram names a session, unless it has a name. Its caller has made sess editable.
+func (sess *session) setProgram(name string) *command.Result {
+	if sess.program == "" {
+		sess.program = name
+	}
+	return ok()
+}
+
+// CommandOf returns the command that reads show for a request: the start of the value of "command" in
+// its metadata, or else the name of its session's program.
+func CommandOf(inMetadata, program string) string {
+	if inMetadata == "" {
+		return program
+	}
+	return strings.ToValidUTF8(inMetadata[:min(len(inMetadata), command.ProgramBytesMax)], "")
+}
+
+// commandOf is CommandOf for a hold or a wait. sess is nil if the lock is only kept.
+func commandOf(req *request, sess *session) string {
+	var program string
+	if sess != nil {
+		program = sess.program
+	}
+	return CommandOf(valueOf(req.metadata(), "command"), program)
+}
