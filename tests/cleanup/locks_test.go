@@ -98,7 +98,7 @@ func TestAbandonedLocks(t *testing.T) {
 	h.cli("admin force-release --plain --now --yes --user "+user, 0, "^freed: 1200 holds\n$")
 	h.cli("admin force-release --kept --yes --json --user "+user, 0, `(?s)"lock": "cron".*"kind": "kept"`)
 	h.cli("admin force-release --owner job-7 --yes", 76, "no hold matches")
-	h.cli("ls", 0, "^NAME.*STATE\norder/live .* held\n$")
+	h.cli("ls", 0, "^NAME.*COMMAND\norder/live .* held .*\n$")
 }
 
 func TestOneOwnerOfASharedLock(t *testing.T) {

@@ -39,6 +39,11 @@ func (busy) Status(context.Context, *api.StatusRequest) (*api.StatusResponse, er
 }
 
 func (busy) List(_ context.Context, q *api.ListRequest) (*api.ListResponse, error) {
+	if !q.Contested && q.After == "orders/05554" {
+		holder := taken("orders/05555", 5556, 0).Holder
+		holder.Pid, holder.Command = 812, evil
+		return &api.ListResponse{Locks: []*api.LockInfo{{Name: "orders/05555", Held: true, Holder: holder, HeldBy: []*api.Holder{holder}}}}, nil
+	}
 	if !q.Contested {
 		if q.After != evil { // a search must begin at the lock whose user it lacks, not read all locks
 			return &api.ListResponse{}, nil
@@ -126,6 +131,8 @@ func TestPageInBrowser(t *testing.T) {
 	}
 	search("cho")
 	p.Sees("#rows", "waiting: cho on n2")
+	search("orders/05555")
+	p.Sees("#rows", ", pid 812 ("+evil+")")
 	search("uid:77")
 	p.Sees("#rows", "dia (uid:77@n1)")
 	p.Picture(390, 844, false)
@@ -139,7 +146,7 @@ func TestPageInBrowser(t *testing.T) {
 		await lookUp();
 		const begin = performance.now();
 		await lookUp();
-		return performance.getEntriesByType("resource").filter((e) => e.startTime >= begin && e.name.includes("after=")).length;
+		return performance.getEntriesByType("resource").filter((e) => e.startTime >= begin && e.name.includes("limit=") && e.name.includes("after=")).length;
 	})`, &asked)
 	if asked != 0 {
 		t.Errorf("a search has asked for users %d more times", asked)

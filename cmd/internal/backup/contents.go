@@ -75,13 +75,13 @@ func lockInfo(l fsm.LockInfo, view *fsm.View) raftlock.LockInfo {
 	out := raftlock.LockInfo{
 		Name: l.Lock, Held: true, Token: l.Holder.Token, Owner: l.Holder.Owner, Agent: l.Holder.Agent, User: view.User(l.Holder),
 		Waiters: l.Waiters, Revoked: l.Revoked, TTL: time.Duration(l.TTLNanos), Metadata: map[string]string{},
-		Shared: l.Holder.Mode == command.Mode_MODE_SHARED, Permit: permitOf(l.Holder),
+		Shared: l.Holder.Mode == command.Mode_MODE_SHARED, Permit: permitOf(l.Holder), Command: l.Command,
 	}
 	if l.Holders > 1 {
 		out.Holders = l.Holders
 	}
-	for _, h := range l.HeldBy {
-		out.HeldBy = append(out.HeldBy, holder(h, view))
+	for i, h := range l.HeldBy {
+		out.HeldBy = append(out.HeldBy, holder(h, l.Commands[i], view))
 	}
 	if !l.Plain {
 		out.Session = hex.EncodeToString(l.Holder.Session)
@@ -93,8 +93,8 @@ func lockInfo(l fsm.LockInfo, view *fsm.View) raftlock.LockInfo {
 }
 
 // holder describes one of several holders, as a stale read does.
-func holder(h *command.Holder, view *fsm.View) raftlock.Holder {
-	out := raftlock.Holder{Owner: h.Owner, Agent: h.Agent, User: view.User(h), Token: h.Token, Permit: permitOf(h)}
+func holder(h *command.Holder, program string, view *fsm.View) raftlock.Holder {
+	out := raftlock.Holder{Owner: h.Owner, Agent: h.Agent, User: view.User(h), Token: h.Token, Permit: permitOf(h), Command: program}
 	if len(h.Session) == 0 {
 		out.Process = "gone"
 	} else if session, _ := view.Session(fsm.ID(h.Session)); !session.Plain {

@@ -204,7 +204,7 @@ func TestPeopleAreShown(t *testing.T) {
 		t.Errorf("%v: %s", err, out)
 	}
 	code, out, errs := typed("ls", "--expiring", "10", "--socket", socket)
-	for _, want := range []string{"30s  permits taken: 1\n", "30s  kept\n", "30s  shared by 2\n"} {
+	for _, want := range []string{"30s  permits taken: 1  ", "30s  kept  ", "30s  shared by 2  "} {
 		if code != 0 || !strings.Contains(out, want) {
 			t.Errorf("%d, %s; no %q in\n%s", code, errs, want, out)
 		}

@@ -113,6 +113,9 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 	for _, h := range l.HeldBy {
 		b.WriteString(ageAndPID(l, h))
 	}
+	if l.Command != "" && l.Metadata["command"] == "" && severalText(l) == "" { // otherwise a line above has it
+		fmt.Fprintf(&b, "command:  %s\n", plain(l.Command))
+	}
 	for _, h := range l.HeldBy {
 		b.WriteString(plainLease(l, h))
 	}
@@ -192,7 +195,7 @@ func severalText(l raftlock.LockInfo) string {
 
 // holderText describes one of several holders.
 func holderText(l raftlock.LockInfo, h raftlock.Holder) string {
-	text := who(h.Owner, h.Session, h.Agent) + fmt.Sprintf(", token %d", h.Token)
+	text := who(h.Owner, h.Session, h.Agent) + commandText(h.Command) + fmt.Sprintf(", token %d", h.Token)
 	if h.Permit != nil {
 		text += fmt.Sprintf(", permit %d", *h.Permit)
 	}

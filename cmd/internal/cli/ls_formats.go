@@ -74,7 +74,7 @@ type lockTable struct {
 
 func newLockTable(w io.Writer) *lockTable {
 	t := &lockTable{table: newLongTable(w)}
-	t.row("NAME", "HOLDER", "TOKEN", "WAITERS", "AGENT", "TTL", "STATE", "USER")
+	t.row("NAME", "HOLDER", "TOKEN", "WAITERS", "AGENT", "TTL", "STATE", "PID", "COMMAND", "USER")
 	return t
 }
 
@@ -93,7 +93,11 @@ func (t *lockTable) add(l raftlock.LockInfo) error {
 	case l.Held:
 		state = cmp.Or(severalText(l), state)
 	}
-	t.row(quoteName(l.Name), owner, token, strconv.FormatUint(l.Waiters, 10), agent, ttl, state, cmp.Or(plain(l.User), "-"))
+	pid := "-"
+	if l.PID != 0 {
+		pid = strconv.Itoa(l.PID)
+	}
+	t.row(quoteName(l.Name), owner, token, strconv.FormatUint(l.Waiters, 10), agent, ttl, state, pid, cmp.Or(plain(l.Command), "-"), cmp.Or(plain(l.User), "-"))
 	t.otherUser = t.otherUser || otherUser(l.Owner, l.User) != ""
 	return nil
 }

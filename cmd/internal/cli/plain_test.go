@@ -330,7 +330,7 @@ func TestPlainHoldsAreShown(t *testing.T) {
 	if err := errors.Join(printLock(&b, l), printLocks(&b, []raftlock.LockInfo{l})); err != nil {
 		t.Fatal(err)
 	}
-	if out := b.String(); !strings.Contains(out, "held by me\n") || !strings.Contains(out, "0        -      1s   held\n") {
+	if out := b.String(); !strings.Contains(out, "held by me\n") || !strings.Contains(out, "0        -      1s   held   -    -\n") {
 		t.Errorf("%q", out)
 	}
 }

@@ -68,7 +68,7 @@ func TestSnapshot(t *testing.T) {
 	}
 
 	want := "cluster: c0ffee version: 1 log index: 7 last token: 1 voters: not set sessions: 0 locks held: 1 " +
-		"NAME HOLDER TOKEN WAITERS AGENT TTL STATE db alice 1 0 - 1m0s held"
+		"NAME HOLDER TOKEN WAITERS AGENT TTL STATE PID COMMAND db alice 1 0 - 1m0s held - -"
 	if code, out, errs := typed("snapshot", "inspect", file); code != 0 || strings.Join(strings.Fields(out), " ") != want {
 		t.Errorf("inspect: %d, %q, %q", code, out, errs)
 	}
@@ -301,7 +301,7 @@ func TestSnapshotInspectShowsAllHolders(t *testing.T) {
 	if err := os.WriteFile(file, aBackup(t, commands...), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, out, errs := typed("snapshot", "inspect", file); !strings.Contains(out, "shared by 2\n") || !strings.Contains(out, "permits taken: 2\n") {
+	if _, out, errs := typed("snapshot", "inspect", file); !strings.Contains(out, "shared by 2  ") || !strings.Contains(out, "permits taken: 2  ") {
 		t.Errorf("%q, %q", out, errs)
 	}
 	_, out, _ := typed("snapshot", "inspect", file, "--json")

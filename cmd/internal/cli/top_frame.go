@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -203,7 +204,7 @@ func heldByText(l raftlock.LockInfo) string {
 		if user := otherUser(l.Owner, l.User); user != "" {
 			text += " (" + user + ")"
 		}
-		text += commandText(l.Metadata["command"]) // raftlock run sets it
+		text += commandText(cmp.Or(l.Metadata["command"], l.Command))
 	}
 	if kept := console.KeptText(l); kept != "" {
 		text = kept

@@ -4,7 +4,7 @@ import { $, make, write, trouble } from './dom.js';
 import { ask, Silence } from './ask.js';
 import { drawSpeed } from './speed.js';
 import { watchLocks, lookUp, dayOrTime } from './locks.js';
-import { who, waiting } from './holds.js';
+import { withProcess } from './holds.js';
 
 const askEvery = 2000; // milliseconds
 const statePatience = 5000; // milliseconds; the agent waits for its peers for less than 2 s
@@ -93,9 +93,9 @@ function state(holder, name) {
 function drawWait(lock) {
   const e = make('li');
   const queue = make('div', 'queue');
-  for (const h of (lock.holders ?? [lock]).slice(0, queueMax)) queue.append(make('span', 'holder', who(h) + state(h, lock.key)));
+  for (const h of (lock.holders ?? [lock]).slice(0, queueMax)) queue.append(make('span', 'holder', withProcess(h) + state(h, lock.key)));
   const waiters = (lock.queue ?? []).slice(0, queueMax);
-  for (const w of waiters) queue.append(make('span', '', waiting(w)));
+  for (const w of waiters) queue.append(make('span', '', withProcess(w)));
   if (lock.waiters > waiters.length) queue.append(make('span', 'more', `and ${lock.waiters - waiters.length} more`));
   const about = Object.entries(lock.metadata).map(([name, value]) => `${name} ${value}`);
   e.append(make('div', 'lock', lock.key), queue, make('div', 'about', about.join(', ')));

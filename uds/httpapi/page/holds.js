@@ -15,8 +15,8 @@ export function who({ owner, agent, user }) {
   return agent && !owner.endsWith(`@${agent}`) ? `${owner} on ${agent}` : owner;
 }
 
-// Names a waiter and its process.
-export const waiting = (w) => who(w) + (w.pid ? `, pid ${w.pid}` : '') + (w.command ? ` (${w.command})` : '');
+// Names a holder or a waiter, with its process and its program.
+export const withProcess = (w) => who(w) + (w.pid ? `, pid ${w.pid}` : '') + (w.command ? ` (${w.command})` : '');
 
 const has = (text, ...parts) => parts.join('\n').toLowerCase().includes(text);
 
@@ -59,6 +59,8 @@ export class Holds {
     holds.set(id, {
       ...change,
       user: known?.user,
+      pid: known?.pid,
+      command: known?.command,
       since: known ? known.since : taken && this.current ? now : null,
       times: known ? known.times + taken : 1, // one process can hold a shared lock several times
       kept: change.what === 'kept',
@@ -76,16 +78,16 @@ export class Holds {
     return [...(this.locks.get(change.key)?.values() ?? [])].some((hold) => hold.kept && same(hold, change));
   }
 
-  // Records the user of a holder, and when it acquired a lock, unless that is known already.
+  // Records the user and the process of a holder, and when it acquired a lock, unless that is known already.
   describe(key, holder, since) {
     for (const hold of this.locks.get(key)?.values() ?? []) {
-      if (same(hold, holder)) Object.assign(hold, { user: holder.user, since: hold.since ?? since });
+      if (same(hold, holder)) Object.assign(hold, { user: holder.user, pid: holder.pid ?? hold.pid, command: holder.command, since: hold.since ?? since });
     }
   }
 
   // Returns the waiters of a lock that the text finds.
   waiters(name, text) {
-    return text ? (this.queues.get(name) ?? []).filter((w) => has(text, waiting(w), w.agent)) : [];
+    return text ? (this.queues.get(name) ?? []).filter((w) => has(text, withProcess(w), w.agent)) : [];
   }
 
   // Returns the holds whose lock, holder, agent or waiters contain the text, sorted by lock.

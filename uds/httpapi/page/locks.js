@@ -2,7 +2,7 @@
 
 import { $, make, write, short, clock, listen } from './dom.js';
 import { ask, askQueues } from './ask.js';
-import { Holds, who, waiting } from './holds.js';
+import { Holds, who, withProcess } from './holds.js';
 
 const rowHeight = 34; // the least, as in agent.css
 const margin = 4 * rowHeight; // how far rows are drawn above and below the view
@@ -98,19 +98,22 @@ function drawRows() {
   askSince(first, first + count);
 }
 
-// Fetches when and by which user the visible locks were acquired, once scrolling has stopped.
+// Fetches when and by which user and program the visible locks were acquired, once scrolling has stopped.
 let asking = 0;
 
 function askSince(first, last) {
   clearTimeout(asking);
-  const unknown = found.slice(first, last).filter((hold) => (!hold.since || !hold.agent) && !hold.asked);
-  if (!unknown.length || $('search').value) return; // search results do not match a page of /locks
+  const unknown = found.slice(first, last).filter((hold) => !hold.asked);
+  if (!unknown.length) return;
   asking = setTimeout(async () => {
     for (const hold of unknown) hold.asked = true;
-    const after = first ? `&after=${encodeURIComponent(found[first - 1].key)}` : '';
-    const answer = await fetch(`locks?people=true${after}`).catch(() => null);
+    const before = holds.find('').findLast((other) => other.key < unknown[0].key);
+    const answer = await fetch(`locks?people=true${before ? `&after=${encodeURIComponent(before.key)}` : ''}`).catch(() => null);
     if (!answer?.ok) return;
-    for (const lock of (await answer.json()).locks) {
+    const page = await answer.json();
+    for (const hold of unknown) hold.asked = !page.next || hold.key <= page.next; // the results of a search can be pages apart
+    unknown[0].asked = true;
+    for (const lock of page.locks) {
       for (const holder of lock.holders ?? []) {
         holds.describe(lock.key, holder, holder.held_for ? new Date(Date.now() - 1000 * parseFloat(holder.held_for)) : null);
       }
@@ -136,8 +139,8 @@ function fillRow(row, hold, i) {
   row.setAttribute('aria-rowindex', i + 2);
   write(lock, hold.key);
   const [waiter, ...others] = holds.waiters(hold.key, sought());
-  const waits = waiter ? `\nwaiting: ${waiting(waiter)}${others.length ? `, and ${others.length} more` : ''}` : '';
-  write(holder, (hold.kept ? 'nobody; it is kept for its minimum time' : who(hold)) + waits);
+  const waits = waiter ? `\nwaiting: ${withProcess(waiter)}${others.length ? `, and ${others.length} more` : ''}` : '';
+  write(holder, (hold.kept ? 'nobody; it is kept for its minimum time' : withProcess(hold)) + waits);
   write(token.firstChild, short(hold.version));
   token.title = `token ${hold.version}`;
   write(since, hold.since ? dayOrTime(hold.since) : `before ${clock(opened).slice(0, 5)}`);

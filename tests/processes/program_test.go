@@ -1,0 +1,91 @@
+package processes
+
+import (
+	"bufio"
+	"cmp"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	raftlock "github.com/raftlock/raftlock/sdk/go"
+)
+
+// takesAs takes a lock with the Go client, and holds it until release is called or the test ends.
+func (a *agent) takesAs(t *testing.T, lock string, opts ...raftlock.Option) (release func()) {
+	t.Helper()
+	client, err := raftlock.NewClient(append(opts, raftlock.WithSocket(a.Socket), raftlock.WithGrace(0))...)
+	must(t, err)
+	release = func() { _ = client.Close() }
+	t.Cleanup(release)
+	_, err = client.Lock(t.Context(), lock)
+	must(t, err)
+	return release
+}
+
+// showsProgram checks that a new session has its name, or none if the cluster cannot store it yet.
+func (a *agent) showsProgram(t *testing.T, want string) {
+	t.Helper()
+	defer a.takesAs(t, "named", raftlock.WithProgramName("checkout"))()
+	if l, err := a.get("named"); err != nil || l.Command != want {
+		t.Errorf("%s shows the command %q, want %q: %v", a.Name, l.Command, want, err)
+	}
+}
+
+// Programs take locks at one agent, and the CLI of another one names them.
+func TestHoldersHaveTheirProgramsNames(t *testing.T) {
+	t.Parallel()
+	c := usual(t)
+	a, reader := c.agents[0], c.agents[1]
+	a.takesAs(t, "program/option", raftlock.WithProgramName("checkout"))
+	a.takesAs(t, "program/hidden", raftlock.WithProgramName(""))
+	a.takesAs(t, "program/strange", raftlock.WithProgramName("\x1b\xff"+strings.Repeat("x", 1<<17)))
+	a.takesAs(t, "program/default")
+	self, err := os.Executable()
+	must(t, err)
+
+	conn, err := net.Dial("unix", a.Socket)
+	must(t, err)
+	defer conn.Close()
+	_, err = fmt.Fprintf(conn, `{"op":"hello","id":1,"key":"%032d","ttl_ms":60000,"now":0}
+{"op":"program","name":"lines\ud800%s"}
+{"op":"lock","id":2,"name":"program/lines"}
+`, clock(), strings.Repeat(" ", 1<<17))
+	must(t, err)
+	defer fmt.Fprintln(conn, `{"op":"close"}`)
+	for in := bufio.NewScanner(conn); !strings.Contains(in.Text(), `"held"`); {
+		if !in.Scan() {
+			t.Fatalf("the connection has ended: %v", in.Err())
+		}
+	}
+
+	service := []string{"OTEL_SERVICE_NAME=billing"}
+	a.typesWith(t, service, "run", "--anonymous", "program/anonymous", "--", "sleep", "1h")
+	until(t, formTime, "the job has its lock", func() error { return someHeld(a, "program/anonymous", true) })
+
+	pid, rows := strconv.Itoa(os.Getpid()), reader.types(t, "ls", "program/").exits(0)
+	var got []string
+	for row := range strings.Lines(rows) {
+		cells := strings.Fields(row)
+		got = append(got, cells[0]+" "+strings.Join(cells[len(cells)-2:], " "))
+	}
+	want := []string{
+		"NAME PID COMMAND",
+		"program/anonymous - -",
+		"program/default " + pid + " " + cmp.Or(os.Getenv("OTEL_SERVICE_NAME"), filepath.Base(self)),
+		"program/hidden " + pid + " -",
+		"program/lines " + pid + " lines",
+		"program/option " + pid + " checkout",
+		"program/strange " + pid + " " + strings.Repeat("x", 64),
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("ls prints\n%swant %q", rows, want)
+	}
+	if text := reader.types(t, "get", "program/option").exits(0); !strings.Contains(text, "\ncommand:  checkout\n") {
+		t.Errorf("get prints\n%s", text)
+	}
+}
