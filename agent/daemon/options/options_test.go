@@ -71,7 +71,7 @@ func TestOptionsTellAllThatIsWrong(t *testing.T) {
 		{"a URL to join", func(o *Options) { o.Join = []string{"http://a"} }, []string{`--join "http://a"`, "URL"}},
 		{"HTTP on a taken port", func(o *Options) { o.HTTP = "127.0.0.1:7950" }, []string{"--http"}},
 		{"elections faster than heartbeats", func(o *Options) { o.ElectionTimeout = 500 * time.Millisecond }, []string{"--election-timeout", "--heartbeat-interval"}},
-		{"initial and expect differ", func(o *Options) { o.Initial = []string{"a", "b"} }, []string{"--initial", "--expect"}},
+		{"initial and expect differ", func(o *Options) { o.Initial = []string{"a", "b", "c"} }, []string{"--initial", "--expect"}},
 		{"a name twice", func(o *Options) { o.Expect, o.Initial = 3, []string{"a", "a", "b"} }, []string{`duplicate or empty name "a"`}},
 		{"a forwarder that shall vote", func(o *Options) {
 			o.Name, o.Role, o.Join, o.Expect, o.Initial = "a", RoleForwarder, []string{"127.0.0.2"}, 1, []string{"a"}

@@ -178,13 +178,23 @@ func (o Options) validateMetricsAddr(bad complain) {
 	}
 }
 
+// CanStartWith reports whether a new cluster may have this many voters.
+func CanStartWith(voters int) bool { return voters == 1 || voters == 3 || voters == 5 }
+
 func (o Options) validateFounding(bad complain) {
 	bad(o.Role != RoleAuto && o.Role != RoleForwarder, "--role", "%q: give auto, forwarder or tenant", o.Role)
-	bad(o.Expect != 1 && o.Expect != 3 && o.Expect != 5, "--expect", "%d: the initial number of voters must be 1, 3 or 5, and the same on every agent", o.Expect)
+	bad(!CanStartWith(o.Expect), "--expect", "%d: the initial number of voters must be 1, 3 or 5, and the same on every agent", o.Expect)
 	bad(o.Dev && o.Expect != 1, "--dev", "runs a single agent: remove either --expect %d or --dev", o.Expect)
 	bad(o.Dev && o.JoinOnly, "--join-only", "waits for raftlock admin init, but --dev founds a cluster of its own: remove one of the two")
 	bad(o.Dev && o.Role == RoleForwarder, "--dev", "runs a single voter: remove either --role forwarder or --dev")
-	bad(len(o.Initial) > 0 && len(o.Initial) != o.Expect, "--expect", "is %d, but --initial lists %d agents: the numbers must match", o.Expect, len(o.Initial))
+	switch n := len(o.Initial); {
+	case n == 1:
+		bad(o.Expect != 1, "--initial", "lists only %.80q: name all 3 or 5 voters or, for a single voter, also give --expect 1", o.Initial[0])
+	case CanStartWith(n):
+		bad(n != o.Expect, "--expect", "is %d, but --initial lists %d agents: the numbers must match", o.Expect, n)
+	default:
+		bad(n > 0, "--initial", "lists %d agents, but a cluster starts with 1, 3 or 5 voters: name only those, and the other agents join them", n)
+	}
 	for i, name := range o.Initial {
 		bad(name == "" || slices.Contains(o.Initial[:i], name), "--initial", "has the duplicate or empty name %q: name each agent once", name)
 	}

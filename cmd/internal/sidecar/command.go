@@ -39,6 +39,7 @@ func newCommandWith(env map[string]string, standard string) *cobra.Command {
 			return "", err
 		}
 		err = errors.Join(f.applyDev(cmd.Flags()), f.resolvePaths(cmd.Flags(), path), f.useCredential(cmd.Flags(), env))
+		f.deriveExpect()
 		f.warnOfLiterals(cmd.Flags())
 		return path, err
 	}
@@ -63,7 +64,7 @@ Exit status: 0 stopped by a signal; 1 failure; 64 usage error.`,
 
   # One of five voters. All hosts have the same key file:
   raftlock-sidecar --name a --bind 10.0.0.1 --key-file /etc/raftlock/cluster.key \
-      --join 10.0.0.2 --join 10.0.0.3 --expect 5
+      --join 10.0.0.2 --join 10.0.0.3 --initial a,b,c,d,e
 
   # When all five run for the first time, on one of them:
   raftlock admin init`,

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/raftlock/raftlock/agent/daemon/options"
 	"github.com/raftlock/raftlock/internal/typed"
 	"github.com/raftlock/raftlock/internal/yamldoc"
 )
@@ -114,6 +115,15 @@ func setFromEnvironment(s *pflag.FlagSet, env map[string]string) (remarks []stri
 		}
 	})
 	return remarks, errors.Join(errs...)
+}
+
+// deriveExpect sets expect to the number of names in initial, unless expect was given. A list of another
+// length than a cluster can start with is left for Validate to refuse. So is a single name: if a template
+// gave each host its own name there, each could found a cluster alone.
+func (f *flags) deriveExpect() {
+	if voters := len(f.opt.Initial); f.origins["expect"] == "" && voters > 1 && options.CanStartWith(voters) {
+		f.opt.Expect, f.origins["expect"] = voters, "follows from initial"
+	}
 }
 
 // serviceVariable matches the service-link variables that Kubernetes and Docker inject into

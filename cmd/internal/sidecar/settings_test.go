@@ -49,3 +49,41 @@ func TestOmittedErrorsOfAPolicyAreCounted(t *testing.T) {
 		t.Errorf("got %s", stderr)
 	}
 }
+
+func TestExpectFollowsFromInitial(t *testing.T) {
+	const three = "initial: [a, b, c]\n"
+	for _, c := range []struct {
+		name, file string
+		env        map[string]string
+		args       []string
+		shown      string
+		refusal    string
+	}{
+		{name: "neither", shown: "5 # default"},
+		{name: "an empty list", file: "initial: []", shown: "5 # default"},
+		{name: "one name", file: "initial: [a]", shown: "5 # default", refusal: "for a single voter, also give --expect 1"},
+		{name: "a single voter", file: "initial: [a]", args: []string{"--expect", "1"}, shown: "1 # --expect"},
+		{name: "three names", file: three, shown: "3 # follows from initial"},
+		{name: "five names", file: "initial: [a, b, c, d, e]", shown: "5 # follows from initial"},
+		{name: "the list that wins", file: "initial: [a]", env: map[string]string{"RAFTLOCK_INITIAL": "a,b,c"}, shown: "3 # follows from initial"},
+		{name: "both", file: three, args: []string{"--expect", "3"}, shown: "3 # --expect"},
+		{name: "the default in the file", file: three + "expect: 5", shown: "5 # ", refusal: "--expect is 5, but --initial lists 3"},
+		{name: "the default as a variable", file: three, env: map[string]string{"RAFTLOCK_EXPECT": "5"}, shown: "5 # RAFTLOCK_EXPECT", refusal: "--expect is 5, but --initial lists 3"},
+		{name: "the default as a flag", file: three, args: []string{"--expect", "5"}, shown: "5 # --expect", refusal: "--expect is 5, but --initial lists 3"},
+		{name: "dev", file: three, args: []string{"--dev", "--dev-dir", "/tmp/x"}, shown: "1 # --dev", refusal: "--expect is 1, but --initial lists 3"},
+		{name: "a duplicate", file: "initial: [a, b, a]", shown: "3 # ", refusal: `duplicate or empty name "a"`},
+		{name: "an even number", file: "initial: [a, b, c, d]", shown: "5 # default", refusal: "--initial lists 4 agents, but a cluster starts with 1, 3 or 5"},
+		{name: "too many", file: "initial: [a, b, c, d, e, f, g]", shown: "5 # default", refusal: "--initial lists 7 agents"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			args := append([]string{"--config", written(t, "name: a\ninsecure-plaintext: true\n"+c.file)}, c.args...)
+			if _, out, _ := try(c.env, "", append([]string{"config", "show"}, args...)...); !strings.Contains(out, "\nexpect: "+c.shown) {
+				t.Errorf("no expect: %s in\n%s", c.shown, out)
+			}
+			code, _, errs := try(c.env, "", append([]string{"config", "check"}, args...)...)
+			if (code == 0) != (c.refusal == "") || !strings.Contains(errs, c.refusal) {
+				t.Errorf("exit status %d, %q", code, errs)
+			}
+		})
+	}
+}
