@@ -59,19 +59,22 @@ func TestInstallGuide(t *testing.T) {
 	if !needs.Root(t, "no systemd follows the installation guide") {
 		return
 	}
-	needs.Programs(t, needs.Systemd...)
+	needs.Programs(t, append([]string{"curl"}, needs.Systemd...)...)
 	step := func(text string) []string { return shell(blockWith(t, "install.md", text)) }
 	first := bootUnconfigured(t)
 	network := "HOST_NETWORK=" + strconv.Itoa(first.pid)
 	hosts := []*host{first, bootUnconfigured(t, network), bootUnconfigured(t, network)}
 	first.must(step("key new")...)
+	first.must("ip", "address", "add", "10.0.0.5", "dev", "lo") // the guide's collector
+	first.must(shell("raftlock trace --listen 10.0.0.5:4318 --slower 1us >traces 2>&1 &")...)
 	for i, h := range hosts {
 		n := strconv.Itoa(i + 1)
 		h.must("ip", "address", "add", "10.0.0."+n, "dev", "lo")
 		h.write("/run/cluster.key", first.must("cat", "/run/cluster.key"))
 		h.must(step("install -m")...)
-		own := strings.NewReplacer("name: host1", "name: host"+n, "bind: 10.0.0.1", "bind: 10.0.0."+n)
-		h.write("/etc/raftlock/sidecar.yaml", own.Replace(blockWith(t, "install.md", "expect:")))
+		own := strings.NewReplacer("name: host1", "name: host"+n, ": 10.0.0.1", ": 10.0.0."+n)
+		h.write("/etc/raftlock/sidecar.yaml", own.Replace(blockWith(t, "install.md", "initial:")))
+		h.write("/etc/raftlock/sidecar.env", blockWith(t, "install.md", "OTEL_"))
 		h.must(step("systemctl enable")...)
 		h.must(step("usermod")...)
 	}
@@ -92,6 +95,9 @@ func TestInstallGuide(t *testing.T) {
 	other.await(`(?s)token: +`+token+`\b.*it works`, step("raftlock get")...)
 	leader.must(step("systemctl start")...)
 	other.await(`healthy: +yes`, "raftlock", "status")
+
+	first.await(`raftlock_`, "curl", "--silent", "--noproxy", "*", "http://10.0.0.2:7952/metrics")
+	first.await(`"rehearsal": granted`, "cat", "/run/traces")
 }
 
 // A container that mounts the socket as containers.md says sees nothing else of the host, and keeps

@@ -37,12 +37,13 @@ func firstStart(t *testing.T, page string, n int) {
 		settings := strings.NewReplacer(
 			"name: host1", "name: "+name,
 			"bind: 10.0.0.1", "bind: "+address,
+			"10.0.0.1:7952", address+":7952",
 			"10.0.0.0/16", address,
 			"10.0.0.", network,
 			"raftlock.internal", fmt.Sprintf("%[1]s1, %[1]s2, %[1]s3", network),
 			`":7952"`, address+":7952",
 			"/etc/raftlock/cluster.key", key,
-		).Replace(blockContaining(t, page, "expect:"))
+		).Replace(blockContaining(t, page, "key-file:"))
 		if err := os.WriteFile(at(".yaml"), []byte(settings), 0o600); err != nil {
 			t.Fatal(err)
 		}
