@@ -45,7 +45,7 @@ func TestSummaryBeginsWithTheMainCause(t *testing.T) {
 		call := span("app", "call", "", "raftlock.acquire", 10_000, 20_000, "raftlock.lock", "a", "raftlock.outcome", "held")
 		tree, behind := Trees(append(c.below, call, step("call", "serve", 10, 20)))[0], ""
 		for _, wait := range tree.Waits() {
-			behind += wait.Holder()
+			behind += wait.Holder().String()
 		}
 		got := tree.Summary(behind)
 		if want := `"a": granted after 10.00s; ` + c.want; got != want {

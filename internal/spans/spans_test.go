@@ -41,16 +41,55 @@ func TestLines(t *testing.T) {
 	if len(trees) != 1 || !trees[0].IsAcquire() || !trees[0].IsWhole() {
 		t.Fatalf("%d trees, %+v", len(trees), trees[0])
 	}
-	if got, want := trees[0].Summary(trees[0].Named("wait").Holder()), `"deploy": granted after 2.00s; 2.00s of it in the queue, behind ann on web-2 (token 7)`; got != want {
+	if got, want := trees[0].Summary(trees[0].Named("wait").Holder().String()), `"deploy": granted after 2.00s; 2.00s of it in the queue, behind ann on web-2 (token 7)`; got != want {
 		t.Errorf("%s", got)
 	}
 	want := `     2.00s |========================| web-1      serve                 the request at its agent
-    4.00ms |=                       | web-1        forward             ask the leader
-    2.00ms |=                       | n1             commit            the leader's work
      2.00s |========================| web-1        wait                in the lock's queue; ann on web-2 (token 7) has it at first
-trace ab`
+trace ab; 2 of 4 steps took under 1% of the time, and only the web page has them`
 	if got := strings.Join(trees[0].Lines(), "\n"); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestQuickStepsAreFolded(t *testing.T) {
+	failed := span("n1", "e", "c2", "append", 30, 31)
+	failed.ScopeSpans[0].Spans[0].Status = &otlp.Status{Code: otlp.Status_STATUS_CODE_ERROR, Message: "disk full"}
+	tree := Trees([]*otlp.ResourceSpans{
+		span("n1", "s", "", "serve", 0, 1000),
+		span("n1", "a", "s", "just under", 0, 9), span("n1", "b", "s", "a hundredth", 10, 20),
+		span("n1", "f", "s", "above the error", 29, 32), span("n1", "c1", "f", "before it", 29, 30), span("n1", "c2", "f", "commit", 30, 31), failed,
+		span("n1", "c3", "f", "after it", 31, 32), span("n1", "w", "s", "wait", 40, 41), span("n1", "x", "w", "below the cause", 40, 41),
+	})[0]
+	var shown []string
+	for _, x := range tree.FoldedSteps() {
+		if !x.Folded {
+			shown = append(shown, x.Name)
+		}
+	}
+	if got, want := strings.Join(shown, ", "), "serve, a hundredth, above the error, commit, append, wait"; got != want {
+		t.Errorf("shown: %s; want %s", got, want)
+	}
+	if text := strings.Join(tree.Lines(), "\n"); !strings.Contains(text, "; failed: disk full") || !strings.Contains(text, "4 of 10 steps") {
+		t.Error(text)
+	}
+}
+
+func TestHolderNames(t *testing.T) {
+	long := strings.Repeat("ä", textMax)
+	for _, c := range []struct {
+		holder      Holder
+		short, full string
+	}{
+		{Holder{}, "", ""},
+		{Holder{Token: 7, Owner: "uid:0@n1", Agent: "n1", PID: "41"}, "n1, pid 41", "uid:0@n1 (token 7, pid 41)"},
+		{Holder{Token: 7, Owner: "uid:0@n1", Agent: "n1", Doing: "sync"}, "n1, sync", "uid:0@n1, sync (token 7)"},
+		{Holder{Token: 7, Owner: "uid:0@n1", Agent: "n1", PID: "41", Program: "checkout"}, "checkout", "checkout (on n1, token 7, pid 41)"},
+		{Holder{Token: 7, Owner: "job-3", Program: "backup", Doing: long + "x"}, "backup, " + long + "...", "backup, " + long + "... (owner job-3, token 7)"},
+	} {
+		if short, full := c.holder.Short(), c.holder.String(); short != c.short || full != c.full {
+			t.Errorf("got %q and %q, want %q and %q", short, full, c.short, c.full)
+		}
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 )
 
 // barWidth is the width of the bar that shows when a span began and ended.
@@ -85,6 +87,10 @@ type Step struct {
 	Process string `json:"process"`
 	// Holder names who had the lock when the step began, if the span records that.
 	Holder string `json:"holder"`
+	// Error says why the step failed. It is empty if it did not.
+	Error string `json:"error"`
+	// Folded marks a step that is too quick to show at first. Only FoldedSteps sets it.
+	Folded bool `json:"folded"`
 	// Depth is the nesting level: 0 for the root span, 1 for its children, and so on.
 	Depth int `json:"depth"`
 	// From is the start of this step, relative to the start of the first.
@@ -98,7 +104,7 @@ func (s *Span) Steps() []Step {
 	var add func(x *Span, depth int, from time.Duration)
 	add = func(x *Span, depth int, from time.Duration) {
 		steps = append(steps, Step{
-			Name: x.GetName(), Means: meanings[x.GetName()], Process: x.Process, Holder: x.Holder(),
+			Name: x.GetName(), Means: meanings[x.GetName()], Process: x.Process, Holder: x.Holder().String(), Error: x.failure(),
 			Depth: depth, From: from, Took: x.Took(),
 		})
 		for _, b := range x.Below {
@@ -113,11 +119,39 @@ func (s *Span) Steps() []Step {
 	return steps
 }
 
-// Lines formats a span tree, one line per span. The names are untrusted, so the caller must replace
-// unprintable characters.
+// failure returns the span's error, or "" if it has none.
+func (s *Span) failure() string {
+	if s.GetStatus().GetCode() != otlp.Status_STATUS_CODE_ERROR {
+		return ""
+	}
+	return shortened(cmp.Or(s.GetStatus().GetMessage(), "no reason given"))
+}
+
+// FoldedSteps is like Steps, and marks those that took under a hundredth of the time. It never marks an error,
+// one of the Causes, or a step above an unmarked one.
+func (s *Span) FoldedSteps() []Step {
+	steps, causes := s.Steps(), s.Causes()
+	shownDepth := 0 // of the next step that is shown
+	for i, x := range slices.Backward(steps) {
+		isCause := slices.ContainsFunc(causes, func(c Cause) bool { return c.Span == x.Name })
+		if i > 0 && x.Took < s.Took()/100 && x.Error == "" && !isCause && x.Depth >= shownDepth {
+			steps[i].Folded = true
+		} else {
+			shownDepth = x.Depth
+		}
+	}
+	return steps
+}
+
+// Lines formats a span tree, with one line for each step that is not folded. The names are untrusted, so the
+// caller must replace unprintable characters.
 func (s *Span) Lines() []string {
-	lines := []string{}
-	for _, x := range s.Steps() {
+	lines, folded := []string{}, 0
+	for _, x := range s.FoldedSteps() {
+		if x.Folded {
+			folded++
+			continue
+		}
 		text := strings.Repeat("  ", x.Depth) + x.Name
 		if x.Means != "" {
 			text = fmt.Sprintf("%-21s %s", text, x.Means)
@@ -128,9 +162,16 @@ func (s *Span) Lines() []string {
 				text += " at first"
 			}
 		}
+		if x.Error != "" {
+			text += "; failed: " + x.Error
+		}
 		lines = append(lines, fmt.Sprintf("%10s |%s| %-10s %s", durationText(x.Took), bar(x, s.Took()), x.Process, text))
 	}
-	return append(lines, fmt.Sprintf("trace %x", s.GetTraceId()))
+	last := fmt.Sprintf("trace %x", s.GetTraceId())
+	if folded > 0 {
+		last += fmt.Sprintf("; %d of %d steps took under 1%% of the time, and only the web page has them", folded, folded+len(lines))
+	}
+	return append(lines, last)
 }
 
 // Summary returns one line with an acquire's outcome, its duration and its causes, the main one first.
@@ -176,50 +217,8 @@ func (s *Span) Granted() (token uint64, at time.Duration) {
 	return 0, 0
 }
 
-// HeldBy returns the token and a short name of the lock's holder when the span began. The name is
-// the holder's agent or, without an agent, its owner. The token is 0 if the span records no holder.
-func (s *Span) HeldBy() (token uint64, who string) {
-	a := s.GetAttributes()
-	return number(Attribute(a, "raftlock.holder.token")), cmp.Or(Attribute(a, "raftlock.holder.agent"), Attribute(a, "raftlock.holder.owner"))
-}
-
 // Position returns the place in the queue at which a wait span began, or 0 if it records none.
 func (s *Span) Position() uint64 { return number(Attribute(s.GetAttributes(), "raftlock.position")) }
-
-// Holder names who had the lock when the span began. It returns "" if the span records no holder.
-func (s *Span) Holder() string {
-	token, _ := s.HeldBy()
-	if token == 0 {
-		return ""
-	}
-	text := Attribute(s.GetAttributes(), "raftlock.holder.owner")
-	if agent := Attribute(s.GetAttributes(), "raftlock.holder.agent"); agent != "" && !strings.HasSuffix(text, "@"+agent) {
-		text += " on " + agent
-	}
-	var trace []byte
-	for _, link := range s.GetLinks() {
-		if Attribute(link.GetAttributes(), "raftlock.link") == "holder" {
-			trace = link.GetTraceId()
-		}
-	}
-	return HolderName(text, token, s.HolderPID(), trace)
-}
-
-// HolderPID returns the process id of the lock's holder when the span began, or "".
-func (s *Span) HolderPID() string { return Attribute(s.GetAttributes(), "raftlock.holder.pid") }
-
-// HolderName names one hold. All workers of a host may have the same owner, so it adds the process
-// and the trace of the holder's acquire, if they are known.
-func HolderName(who string, token uint64, pid string, trace []byte) string {
-	text := fmt.Sprintf("%s (token %d", who, token)
-	if pid != "" {
-		text += ", pid " + pid
-	}
-	if len(trace) > 0 {
-		text += fmt.Sprintf(", trace %x", trace)
-	}
-	return text + ")"
-}
 
 // number returns 0 if the text is not a number.
 func number(text string) uint64 {

@@ -22,13 +22,16 @@ func TestPageInBrowser(t *testing.T) {
 	p := browser.Open(t, s.Link())
 	p.Sees("#none", "Nobody had to wait yet.")
 
-	data := waited("ann", "n2", 10, 30, "9", "holder.token", "7", "holder.owner", "ben", "holder.agent", "n1")
+	data := waited("ann", "n2", 10, 30, "9", "holder.token", "7", "holder.owner", "ben", "holder.agent", "n1", "holder.command", "<i>shop")
 	scope := data.ResourceSpans[0].ScopeSpans[0]
 	scope.Spans = append(scope.Spans, &otlp.Span{TraceId: []byte("ann"), SpanId: []byte("x"), ParentSpanId: []byte("w"), Name: "a quick step",
-		StartTimeUnixNano: scope.Spans[0].StartTimeUnixNano, EndTimeUnixNano: scope.Spans[0].StartTimeUnixNano + 1})
+		StartTimeUnixNano: scope.Spans[0].StartTimeUnixNano, EndTimeUnixNano: scope.Spans[0].StartTimeUnixNano + 1},
+		&otlp.Span{TraceId: []byte("ann"), SpanId: []byte("y"), ParentSpanId: []byte("w"), Name: "a quick failure",
+			Status: &otlp.Status{Code: otlp.Status_STATUS_CODE_ERROR, Message: "<b>no leader"}})
 	s.add(data, time.Now())
-	p.Sees("#summary", "The acquire spent 100% of its time in the queue. The lock was granted after 20.00\u00a0s. For 20.00\u00a0s, it waited behind ben on n1 (token 7).")
-	p.Sees("#holders", "token 7, n1")
+	p.Sees("#summary", "For 20.00\u00a0s, the acquire waited behind <i>shop (on n1, token 7). The lock was granted after 20.00\u00a0s.")
+	p.Sees("#holders", "<i>shop, token 7")
+	p.Sees("#steps", "failed: <b>no leader")
 	p.Click("Show 1 quick step")
 	p.Sees("#steps", "a quick step")
 	p.Click("Hide quick steps")

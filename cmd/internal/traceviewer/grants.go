@@ -15,14 +15,17 @@ const grantsKept = 10_000
 
 // grant records that somebody was granted a lock.
 type grant struct {
-	token         uint64
-	at            time.Duration // since 1970
-	mode, lock    string
-	agent         string // of the waiter
-	trace, parent string // ids of the request's trace, and of its span
+	token       uint64
+	at          time.Duration // since 1970
+	mode, lock  string
+	agent       string // of the waiter
+	trace, span string // ids of the request's span, or of one below it
 	// seenBy is set if the grant is known only from this wait, which began behind it.
 	seenBy *spans.Span
 }
+
+// isJoint reports whether others may have held the lock at the same time.
+func (g *grant) isJoint() bool { return g.mode == "shared" || g.mode == "permit" }
 
 // noteGrant records the grant if s is a wait span that ended in one.
 func (r *receiver) noteGrant(s *spans.Span) {
@@ -32,7 +35,7 @@ func (r *receiver) noteGrant(s *spans.Span) {
 	}
 	g := &grant{
 		token: token, at: at, mode: spans.Attribute(s.GetAttributes(), "raftlock.mode"), lock: s.Lock(),
-		agent: s.Process, trace: string(s.GetTraceId()), parent: string(s.GetParentSpanId()),
+		agent: s.Process, trace: string(s.GetTraceId()), span: string(s.GetParentSpanId()),
 	}
 	r.grants = append(r.grants, g)
 	r.grantsOf[g.lock] = slices.Insert(r.grantsOf[g.lock], indexAfter(r.grantsOf[g.lock], token), g)
@@ -59,9 +62,8 @@ func indexAfter(sorted []*grant, token uint64) int {
 //
 // Grants are selected and ordered by fencing token. Timestamps are less reliable, because the hosts' clocks may differ.
 func (r *receiver) grantsDuring(wait *spans.Span) []*grant {
-	first, _ := wait.HeldBy()
 	grants := r.grantsOf[wait.Lock()] // unlike the SDK's span, it has a tenant's prefix
-	grants = grants[indexAfter(grants, first):]
+	grants = grants[indexAfter(grants, wait.Holder().Token):]
 	if own, _ := wait.Granted(); own != 0 {
 		return grants[:indexAfter(grants, own-1)]
 	}
@@ -69,12 +71,18 @@ func (r *receiver) grantsDuring(wait *spans.Span) []*grant {
 	return slices.DeleteFunc(slices.Clone(grants), func(g *grant) bool { return g.at >= ended })
 }
 
-// callerOf returns who made a grant's request. A plain request has an owner name, and a session's has a process id.
-func (r *receiver) callerOf(g *grant) (owner, pid string) {
-	for _, received := range r.all[g.trace] {
-		if request := received.ScopeSpans[0].Spans[0]; string(request.GetSpanId()) == g.parent {
-			return spans.Attribute(request.GetAttributes(), "raftlock.owner"), spans.Attribute(request.GetAttributes(), "raftlock.pid")
-		}
+// holderOf returns what is known of a grant's holder. A plain request has an owner's name, and a session's has a
+// process id and a program's name.
+func (r *receiver) holderOf(g *grant) spans.Holder {
+	h := spans.Holder{Token: g.token, Agent: g.agent, Trace: g.trace}
+	if g.seenBy != nil {
+		h = g.seenBy.Holder()
+	} else if request := r.span(g.trace, g.span); request != nil {
+		of := func(key string) string { return spans.Attribute(request.GetAttributes(), "raftlock."+key) }
+		h.Program, h.Owner, h.PID = of("command"), of("owner"), of("pid")
 	}
-	return "", ""
+	if root, _ := r.rootOf(g); root != nil {
+		h.Doing = root.GetName()
+	}
+	return h
 }

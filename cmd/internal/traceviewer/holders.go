@@ -16,7 +16,7 @@ import (
 // mayLackHolders reports whether other agents may still send grants that were made while s waited.
 func mayLackHolders(s *spans.Span, now time.Time) bool {
 	return slices.ContainsFunc(s.Waits(), func(wait *spans.Span) bool {
-		first, _ := wait.HeldBy()
+		first := wait.Holder().Token
 		own, _ := wait.Granted()
 		ended := time.Unix(0, int64(wait.GetEndTimeUnixNano()))
 		return first != 0 && own != first+1 && now.Sub(ended) < spansTimeout
@@ -40,19 +40,13 @@ func (r *receiver) namesOf(g *grant) (short, full string) {
 		return "readers", fmt.Sprintf("readers (token %d)", g.token)
 	case g.mode == "permit":
 		return "holders of permits", "holders of permits"
-	case g.seenBy != nil:
-		_, who := g.seenBy.HeldBy()
-		return withPID(who, g.seenBy.HolderPID()), g.seenBy.Holder()
 	}
-	owner, pid := r.callerOf(g)
-	return withPID(cmp.Or(owner, g.agent), pid), spans.HolderName(cmp.Or(owner, "a client")+" on "+g.agent, g.token, pid, []byte(g.trace))
-}
-
-func withPID(who, pid string) string {
-	if pid == "" {
-		return who
+	h := r.holderOf(g)
+	full = h.String()
+	if g.seenBy == nil && h.Owner != "" {
+		h.Agent = "" // a plain request's owner says more than the agent that it was sent to
 	}
-	return who + ", pid " + pid
+	return h.Short(), full
 }
 
 // blockers are those whom an acquire waited for.
@@ -65,12 +59,17 @@ type blockers struct {
 	unexplained time.Duration
 }
 
+// longest returns the longest period. There must be one.
+func (b blockers) longest() period {
+	return slices.MaxFunc(b.holders, func(x, y period) int { return cmp.Compare(x.took(), y.took()) })
+}
+
 // describe completes "The acquire waited behind ...". It returns "" if too little is known.
 func (r *receiver) describe(b blockers) string {
 	if len(b.holders) == 0 {
 		return ""
 	}
-	longest := slices.MaxFunc(b.holders, func(x, y period) int { return cmp.Compare(x.took(), y.took()) })
+	longest := b.longest()
 	_, name := r.namesOf(longest.grant)
 	switch {
 	case b.unexplained > longest.took():
@@ -113,13 +112,14 @@ func (r *receiver) behind(s *spans.Span) string {
 func (r *receiver) blockersOf(s *spans.Span) blockers {
 	b, began := blockers{holders: r.periods[:0], unexplained: s.Waited()}, s.Began()
 	for _, wait := range s.Waits() {
-		first, _ := wait.HeldBy()
-		if first == 0 {
+		first := wait.Holder()
+		if first.Token == 0 {
 			continue
 		}
 		from := wait.Began() - began
 		to := from + wait.Took()
-		p := period{&grant{token: first, mode: spans.Attribute(wait.GetAttributes(), "raftlock.holder.mode"), seenBy: wait}, from, to}
+		mode := spans.Attribute(wait.GetAttributes(), "raftlock.holder.mode")
+		p := period{&grant{token: first.Token, mode: mode, trace: first.Trace, span: first.Span, seenBy: wait}, from, to}
 		earlier := r.grantsDuring(wait)
 		for _, g := range earlier {
 			p.to = min(max(g.at-began, p.from), to)

@@ -131,7 +131,7 @@ func (r *receiver) next(now time.Time) []*spans.Span {
 	calls := r.slowCalls()
 	incomplete := map[*spans.Span]bool{}
 	for a, s := range calls {
-		if now.Before(a.until) && (!s.IsWhole() || s.MayLackCall() || mayLackHolders(s, now)) {
+		if now.Before(a.until) && (!s.IsWhole() || s.MayLackCall() || mayLackHolders(s, now) || r.mayLackRoot(s)) {
 			incomplete[s] = true
 		}
 	}

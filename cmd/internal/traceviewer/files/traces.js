@@ -3,7 +3,6 @@
 import { $, make, write, short, clock } from './dom.js';
 
 const pause = 1000; // polling interval in milliseconds
-const quick = 0.01; // steps below this fraction of the total time are hidden by default
 
 const items = new Map(); // list elements by acquire id
 let acquires = [];
@@ -57,7 +56,7 @@ function drawList() {
 }
 
 function drawHolder(h, all) {
-  const e = make('li', '', h.token ? `token ${short(h.token)}, ${h.who}` : h.who);
+  const e = make('li', '', h.token ? `${h.who}, token ${short(h.token)}` : h.who);
   e.title = `${h.who} had the lock for ${time(h.to - h.from)}`;
   if (h.token) e.title += `, with token ${h.token}`;
   place(e, h.from, h.to - h.from, all);
@@ -68,6 +67,7 @@ function drawStep(s, all) {
   const e = make('li', s.name === 'wait' ? 'waits' : '');
   const what = make('span', 'what', s.means || s.name);
   what.append(make('span', 'soft', ` ${s.means ? `${s.name}, ` : ''}at ${s.process}`));
+  if (s.error) what.append(make('strong', '', ` failed: ${s.error}`));
   what.style.paddingLeft = `${Math.min(s.depth, 6) * 18}px`;
   const line = make('div', 'line');
   const bar = make('div', 'bar');
@@ -80,24 +80,26 @@ function drawStep(s, all) {
 const endings = { granted: 'The lock was granted', cancelled: 'The application gave up', refused: 'The request was refused', ended: 'It ended' };
 
 function causesText(a) {
-  const parts = a.causes.filter((c) => c.took >= a.took * quick)
+  const parts = a.causes.filter((c) => c.took >= a.took / 100)
     .map((c, i) => `${Math.round(100 * c.took / a.took)}% ${i === 0 ? 'of its time ' : ''}${c.text}`);
   return parts.length ? `The acquire spent ${new Intl.ListFormat('en').format(parts)}.` : '';
 }
 
-function waitText(a) {
-  if (!a.waited) return '';
-  return `For ${time(a.waited)}, it waited behind ${a.behind || 'somebody'}.`;
+// The main cause comes first.
+function summary(a) {
+  const ending = `${endings[a.outcome] || `It ended (${a.outcome})`} after ${time(a.took)}.`;
+  const wait = a.waited ? `For ${time(a.waited)}, the acquire waited behind ${a.behind || 'somebody'}.` : '';
+  if (a.causes[0]?.span !== 'wait') return `${causesText(a)} ${ending} ${wait}`;
+  return `${wait} ${a.causes.length > 1 ? `${causesText(a)} ` : ''}${ending}`;
 }
 
 function drawOne(a) {
   write($('lock'), a.lock || '(no name)');
-  write($('summary'), `${causesText(a)} ${endings[a.outcome] || `It ended (${a.outcome})`} after ${time(a.took)}. ${waitText(a)}`);
+  write($('summary'), summary(a));
   $('meanwhile').hidden = a.holders.length === 0;
   $('holders').replaceChildren(...a.holders.map((h) => drawHolder(h, a.took)));
-  const isQuick = (s) => s.depth > 0 && s.took < a.took * quick;
-  $('steps').replaceChildren(...a.steps.filter((s) => showQuick || !isQuick(s)).map((s) => drawStep(s, a.took)));
-  const hidden = a.steps.filter(isQuick).length;
+  $('steps').replaceChildren(...a.steps.filter((s) => showQuick || !s.folded).map((s) => drawStep(s, a.took)));
+  const hidden = a.steps.filter((s) => s.folded).length;
   $('quick').hidden = hidden === 0;
   write($('quick'), showQuick ? 'Hide quick steps' : `Show ${hidden} quick ${hidden === 1 ? 'step' : 'steps'}: less than 1% of the time each`);
   write($('half'), time(a.took / 2));
