@@ -23,11 +23,11 @@ var bin string
 
 func TestMain(m *testing.M) {
 	needs.SlowPackage(m)
-	os.Exit(devagent.Main(m, "..", &bin, "./examples/leader-election", "./examples/fencing"))
+	os.Exit(devagent.Main(m, "..", &bin, "./examples/leader-election", "./examples/fencing", "./examples/partitions"))
 }
 
 // Every example is first run unchanged. Then it is run without its lock or its guard, and
-// must notice that something is wrong.
+// must notice that something is wrong. partitions_test.go does that for the workers, which need signals.
 func TestExamples(t *testing.T) {
 	agent := devagent.Start(t, bin)
 	python, _ := devagent.Python(t, "..")
