@@ -3,7 +3,7 @@ package agent
 import (
 	"net/netip"
 
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // hostFindings returns those of Config.Findings.

@@ -15,10 +15,10 @@ import (
 	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/agent/local/audit"
 	"github.com/raftlock/raftlock/agent/local/session"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/consensus/hraft"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/telemetry"
 )
 

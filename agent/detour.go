@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/raftlock/raftlock/agent/local/route"
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/telemetry"
 )
 

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // survivorAfter is how long a restarted member must run without a quorum before it counts as started.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/agent/local/session"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/api/health"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/telemetry"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/shortage"
 )
 

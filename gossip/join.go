@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/shortage"
 	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/internal/telemetry/key"

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 const (

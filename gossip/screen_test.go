@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/memberlist"
 
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 const (

@@ -1,6 +1,6 @@
 package daemon
 
-import "github.com/raftlock/raftlock/api/finding"
+import "github.com/raftlock/raftlock/internal/finding"
 
 // findings returns agent.Config.Findings. It judges the settings only once.
 func (d *Daemon) findings() func() finding.List {

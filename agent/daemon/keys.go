@@ -9,8 +9,8 @@ import (
 	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/agent/local/service"
 	"github.com/raftlock/raftlock/agent/trust"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/mtu"
 	"github.com/raftlock/raftlock/internal/telemetry/key"
 )

@@ -3,8 +3,8 @@ package health
 import (
 	"slices"
 
-	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // Report adds findings to those of a status that is otherwise complete, and drops the hidden ones. From the rest it

@@ -3,8 +3,8 @@ package health
 import (
 	"testing"
 
-	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 func TestSummary(t *testing.T) {

@@ -18,7 +18,7 @@ const ourModule = "github.com/raftlock/raftlock"
 // These lists say what may come with the SDK: of this module only these packages, of
 // other modules any package.
 var (
-	ownWithSDK = []string{"api/raftlock/v1", "api/finding", "api/health", "internal/backlog", "internal/closing", "internal/errortext", "internal/names", "internal/plainowner", "internal/resumes", "internal/traceparent", "internal/trylimit", "sdk/go", "sdk/go/guard", "sdk/go/internal/logqueue", "sdk/go/internal/managed"}
+	ownWithSDK = []string{"api/raftlock/v1", "internal/finding", "api/health", "internal/backlog", "internal/closing", "internal/errortext", "internal/names", "internal/plainowner", "internal/resumes", "internal/traceparent", "internal/trylimit", "sdk/go", "sdk/go/guard", "sdk/go/internal/logqueue", "sdk/go/internal/managed"}
 	// othersWithSDK has gRPC, the API of OpenTelemetry (not its SDK), and their
 	// dependencies.
 	othersWithSDK = []string{"golang.org/x/net", "golang.org/x/sys", "golang.org/x/text",

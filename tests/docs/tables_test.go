@@ -219,7 +219,7 @@ func TestLinesOfTheLogExist(t *testing.T) {
 func sources(t *testing.T) string {
 	t.Helper()
 	var all strings.Builder
-	for _, dir := range []string{"agent", "api/finding", "consensus", "gossip", "uds", "internal/telemetry", "cmd/internal/sidecar"} {
+	for _, dir := range []string{"agent", "internal/finding", "consensus", "gossip", "uds", "internal/telemetry", "cmd/internal/sidecar"} {
 		err := filepath.WalkDir(filepath.Join(root, dir), func(path string, entry os.DirEntry, err error) error {
 			if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
 				text, _ := os.ReadFile(path) // another test may have removed the file

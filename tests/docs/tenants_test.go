@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 func TestTenantsPageHasTheDefaultQuotas(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // The compiler cannot count the values of a finding, and does not notice a row that nobody reports.
@@ -53,7 +53,7 @@ func nameOfRow(n ast.Node) string {
 func rowsOfFindings(t *testing.T) map[string]*finding.Row {
 	files := mustGoFiles(t)
 	var names []string
-	for _, d := range files[slices.IndexFunc(files, func(f *goFile) bool { return f.path == "api/finding/table.go" })].syntax.Decls {
+	for _, d := range files[slices.IndexFunc(files, func(f *goFile) bool { return f.path == "internal/finding/table.go" })].syntax.Decls {
 		if d, ok := d.(*ast.GenDecl); ok && d.Tok == token.VAR {
 			for _, spec := range d.Specs {
 				names = append(names, spec.(*ast.ValueSpec).Names[0].Name)
@@ -61,7 +61,7 @@ func rowsOfFindings(t *testing.T) map[string]*finding.Row {
 		}
 	}
 	if len(names) != len(finding.Table) {
-		t.Fatalf("api/finding/table.go has %d variables, but the table has %d rows", len(names), len(finding.Table))
+		t.Fatalf("internal/finding/table.go has %d variables, but the table has %d rows", len(names), len(finding.Table))
 	}
 	rows := map[string]*finding.Row{}
 	for i, name := range names {

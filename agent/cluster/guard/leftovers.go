@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // A leftover is a wait or hold of a tenant that the tenants file no longer allows, because the tenant

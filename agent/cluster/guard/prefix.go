@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // A sidecar without --prefix takes the first prefix that the leader names, and keeps it while it runs. If

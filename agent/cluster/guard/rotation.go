@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // nextToken returns the beginning of the hash of the login token in the sidecar's file. It is empty if

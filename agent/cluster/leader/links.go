@@ -8,9 +8,9 @@ import (
 
 	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/agent/link/linkpb"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // watchesMax limits the long polls for changes on one link. An agent normally has one, plus one for

@@ -9,8 +9,8 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
 	"github.com/raftlock/raftlock/agent/link/linkpb"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 func shopWith(prefixes ...string) *tenants.Tenant {

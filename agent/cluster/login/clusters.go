@@ -6,7 +6,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // strandedFor is how long a refusal stays a problem. A refused sidecar tries again every few seconds.

@@ -3,7 +3,7 @@ package membership
 import (
 	"time"
 
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 const (

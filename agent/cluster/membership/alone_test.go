@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // silentTargets is the Config.SilentTargets of a simulated host.

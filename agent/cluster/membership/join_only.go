@@ -3,7 +3,7 @@ package membership
 import (
 	"time"
 
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // An emptied agent cannot tell a rebuild from its cluster's first start. With Config.JoinOnly it assumes a

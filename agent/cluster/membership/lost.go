@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/link/linkpb"
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // leaderlessMin is how long a cluster must be leaderless before a new agent considers it lost.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/raftlock/raftlock/agent/link/linkpb"
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // settingsHints names the mistakes in --initial and --expect that gossip shows.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // Status describes the progress of bootstrap, for display.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/internal/telemetry/key"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/telemetry/key"
 )
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 const (

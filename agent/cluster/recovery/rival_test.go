@@ -13,7 +13,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/link/linkpb"
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // neighbours are agents of other clusters. Each answers that it reaches a leader, unless its name is "leaderless".

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/sleep"
 )
 

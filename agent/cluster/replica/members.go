@@ -7,8 +7,8 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/leader"
 	"github.com/raftlock/raftlock/agent/cluster/vitals"
 	"github.com/raftlock/raftlock/agent/link/linkpb"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // Members returns the Raft configuration in the form sent to other agents. A leader adds what it

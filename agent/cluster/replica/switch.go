@@ -10,9 +10,9 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/agent/link/linkpb"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/internal/telemetry"
 	"github.com/raftlock/raftlock/internal/telemetry/key"

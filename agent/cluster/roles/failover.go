@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 const (

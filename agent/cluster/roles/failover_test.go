@@ -7,7 +7,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/leader"
 	"github.com/raftlock/raftlock/agent/link/linkpb"
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 func TestSlowFailoverNamesTheMembersWithLongTimeouts(t *testing.T) {

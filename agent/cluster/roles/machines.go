@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/raftlock/raftlock/agent/link/linkpb"
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // machineWarnings names the machines whose loss would stop the cluster. It only warns, because a machine

@@ -7,8 +7,8 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/leader"
 	"github.com/raftlock/raftlock/agent/link/linkpb"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // description is the part of Describe's work that grows with the number of agents. It depends only on

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // An autoscaler or a disruption budget stops the next host as soon as a new agent is ready. So a

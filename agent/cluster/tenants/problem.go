@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/raftlock/raftlock/agent/link/linkpb"
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // A Problem is a finding about tenants, in the form in which it travels. Its kind is a value of the gauge

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/filewatch"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/telemetry/key"
 	"github.com/raftlock/raftlock/internal/typed"
 )

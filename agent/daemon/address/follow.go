@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/daemon/datadir"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/sleep"
 )
 

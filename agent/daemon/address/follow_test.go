@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/daemon/datadir"
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 

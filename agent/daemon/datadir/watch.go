@@ -15,8 +15,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/consensus/hraft"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // deletedLogInterval is the interval between log lines about a deleted directory.

@@ -3,7 +3,7 @@ package linkpb
 import (
 	"google.golang.org/protobuf/proto"
 
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // Add adds those of the findings that are not nil. All but the warnings also become sentences of the outlook, which

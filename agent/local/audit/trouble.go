@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // lossReportedFor is long enough for an alert to fire.

@@ -14,8 +14,8 @@ import (
 	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/agent/local/uplink"
-	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // spreadPerLink is how much each link of the leader lengthens a tenant's pauses. Every attempt costs

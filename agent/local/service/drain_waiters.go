@@ -6,7 +6,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/agent/local/session"
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // waitersNamedMax is how many waiters an answer to Drain names.

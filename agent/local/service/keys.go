@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // Security describes this agent's keys and certificate, for Status.

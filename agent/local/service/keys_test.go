@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // The status says who lacks which key, and what can be done next.

@@ -23,9 +23,9 @@ import (
 	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/agent/local/translate"
 	"github.com/raftlock/raftlock/agent/local/watch"
-	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/telemetry"
 	"github.com/raftlock/raftlock/internal/throttle"
 )

@@ -9,8 +9,8 @@ import (
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/agent/local/session"
 	"github.com/raftlock/raftlock/agent/local/watch"
-	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // standIn is an agent that has no link to a leader, and no replica.

@@ -15,9 +15,9 @@ import (
 	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/agent/local/plain"
 	"github.com/raftlock/raftlock/agent/local/uplink"
-	"github.com/raftlock/raftlock/api/finding"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/internal/briefstatus"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/uds/limit"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/raftlock/raftlock/agent/link/linkpb"
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 var errNoPeerPort = errors.New("a tenant's sidecar cannot ask other agents")

@@ -17,8 +17,8 @@ import (
 	"github.com/raftlock/raftlock/agent/local/audit"
 	"github.com/raftlock/raftlock/agent/local/route"
 	"github.com/raftlock/raftlock/agent/local/session"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/fsm/command"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/telemetry"
 	"github.com/raftlock/raftlock/internal/telemetry/tracing"
 )

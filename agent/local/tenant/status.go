@@ -5,9 +5,9 @@ import (
 
 	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/agent/local/route"
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/telemetry"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/api/health"
+	"github.com/raftlock/raftlock/internal/finding"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/api/health"
+	"github.com/raftlock/raftlock/internal/finding"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 

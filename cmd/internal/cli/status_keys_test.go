@@ -3,8 +3,8 @@ package cli
 import (
 	"testing"
 
-	"github.com/raftlock/raftlock/api/finding"
 	"github.com/raftlock/raftlock/api/health"
+	"github.com/raftlock/raftlock/internal/finding"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent"
 	"github.com/raftlock/raftlock/agent/local/tenant"
-	"github.com/raftlock/raftlock/api/finding"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // fault is a problem that the daemon finds on a real host. Its own tests check when it does.

@@ -13,7 +13,7 @@ import (
 
 const pageHead = `# Findings
 
-<!-- written by make generate from api/finding/table.go -->
+<!-- written by make generate from internal/finding/table.go -->
 
 This page lists what an agent can report in [its status](status.md), and links to the page that says more. Search it for the words that you see. Words in braces stand for values. If the cure is known, the status prints it too.
 
