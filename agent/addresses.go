@@ -22,7 +22,7 @@ func (a *Agent) loopbackProblem(host finding.List) *finding.Finding {
 	}
 	for _, m := range a.cfg.Gossip.Members() {
 		if !m.Forwarder && isLoopback(m.Address) && !m.Dead {
-			return finding.LoopbackMember.New(m.Name, m.Address)
+			return finding.LoopbackMember.New(finding.Values{"agent": m.Name, "address": m.Address})
 		}
 	}
 	return nil
@@ -33,28 +33,25 @@ func isLoopback(address string) bool {
 	return err == nil && at.Addr().IsLoopback()
 }
 
-// whyApart returns a known reason why this agent and the others do not find each other, or "".
-func (a *Agent) whyApart(host finding.List) string {
+// whyApart returns a known reason why this agent and the others do not find each other, or nil.
+func (a *Agent) whyApart(host finding.List) *finding.Finding {
 	cause := a.loopbackProblem(host)
 	if cause == nil && a.peers.Alone() {
 		cause = finding.Unresolved.From(host)
 	}
-	return finding.Sentence(cause)
+	return cause
 }
 
 // whyIsolated returns the finding for a member of a cluster that sees no other agent. cause is that of whyApart.
-func (a *Agent) whyIsolated(cause string, host finding.List) *finding.Finding {
-	if cause != "" {
-		return finding.IsolatedBecause.New(cause)
-	}
-	failed := finding.Sentence(finding.JoinFailed.From(host))
-	if failed == "" {
-		return finding.Isolated.New()
-	}
-	if targets := a.cfg.Bootstrap.ForeignTargets; targets != nil {
+func (a *Agent) whyIsolated(cause *finding.Finding, host finding.List) *finding.Finding {
+	failed := finding.JoinFailed.From(host)
+	if targets := a.cfg.Bootstrap.ForeignTargets; cause == nil && targets != nil {
 		if refusing, _ := targets(); len(refusing) > 0 { // they answer, so the network works
-			return finding.IsolatedBecause.New(failed)
+			cause = failed
 		}
 	}
-	return finding.IsolatedJoinFailed.New(failed)
+	if cause != nil {
+		return finding.Because(finding.IsolatedBecause.New(nil), cause)
+	}
+	return finding.Because(finding.Isolated.New(nil), failed)
 }

@@ -30,9 +30,9 @@ func (a *Agent) detourOutlook() *finding.Finding {
 	}
 	name := cmp.Or(a.nameOf(leader.ServerID), leader.ServerID)
 	if a.router.DirectPathFails() {
-		return finding.OnDetour.New(name, relay, leader.Address)
+		return finding.OnDetour.New(finding.Values{"leader": name, "relay": relay, "address": leader.Address})
 	}
-	return finding.DetourEnds.New(name, relay)
+	return finding.DetourEnds.New(finding.Values{"leader": name, "relay": relay})
 }
 
 // awaitsDirectLink returns a message while this agent is on a detour, and "" otherwise. A ready agent must be
@@ -42,7 +42,7 @@ func (a *Agent) awaitsDirectLink() string {
 	if leader.Relay == "" {
 		return ""
 	}
-	return finding.AwaitsDirectLink.New(leader.Address).Text
+	return finding.AwaitsDirectLink.New(finding.Values{"address": leader.Address}).Text
 }
 
 // detour returns the leader of this agent's detour; its Relay is "" if there is none. A detour lasts until a direct
@@ -61,7 +61,7 @@ func (a *Agent) brokenPathOfMember() *finding.Finding {
 	if leader.Relay == "" || a.role() == telemetry.Forwarder {
 		return nil
 	}
-	return finding.Detour.New(cmp.Or(a.nameOf(leader.ServerID), leader.ServerID), leader.Address)
+	return finding.Detour.New(finding.Values{"leader": cmp.Or(a.nameOf(leader.ServerID), leader.ServerID), "address": leader.Address})
 }
 
 // replicas returns where to look for a replica. On a detour the relay comes first, because the others may

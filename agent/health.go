@@ -1,14 +1,15 @@
 package agent
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/internal/finding"
+	"github.com/raftlock/raftlock/internal/finding/report"
 )
 
 // survivorAfter is how long a restarted member must run without a quorum before it counts as started.
@@ -25,34 +26,29 @@ func (a *Agent) Problems() finding.List {
 	})
 	list.Add(a.duplicates.Problem(), a.recovery.RivalProblem(), a.recovery.Doing(), a.member.Problem())
 	if a.ClusterID() == "" {
-		list.Add(finding.NoCluster.Each(a.whyNoCluster(boot, host))...)
+		list.Add(a.whyNoCluster(boot.Doing, host))
 	} else if a.isolated() {
 		list.Add(a.whyIsolated(a.whyApart(host), host))
 	}
 	if len(boot.Clusters) > 1 {
-		list.Add(finding.TwoClusters.New(strings.Join(boot.Clusters, " ")))
+		list.Add(finding.TwoClusters.New(finding.Values{"clusters": strings.Join(boot.Clusters, " ")}))
 	}
 	return list
 }
 
-// whyNoCluster says what an agent without a cluster is waiting for.
-func (a *Agent) whyNoCluster(boot membership.Status, host finding.List) string {
+// whyNoCluster says what an agent without a cluster is waiting for. doing is that of its bootstrap.
+func (a *Agent) whyNoCluster(doing *finding.Finding, host finding.List) *finding.Finding {
 	if awaits := a.recovery.AwaitsStandbys(a.nameOf); awaits != nil {
-		return awaits.Text
+		return awaits
 	}
-	doing := strings.Join(append([]string{boot.Doing}, boot.Of...), " ")
-	if boot.List != "" {
-		doing += " (list " + boot.List + " of " + boot.Founder + ")"
+	cause := a.whyApart(host)
+	if cause == nil && a.cfg.Joins && a.peers.Alone() {
+		cause = finding.Because(finding.FindsNobody.New(nil), finding.JoinFailed.From(host))
 	}
-	if cause := a.whyApart(host); cause != "" {
-		doing += "; " + cause
-	} else if a.cfg.Joins && a.peers.Alone() {
-		doing += "; " + finding.FindsNobody.Text
-		if failed := finding.JoinFailed.From(host); failed != nil {
-			doing += "; " + finding.Sentence(failed)
-		}
+	if doing == nil && cause == nil { // the agent has only just started
+		return nil
 	}
-	return doing
+	return finding.Because(cmp.Or(doing, finding.NoCluster.New(nil)), cause)
 }
 
 // OwnStatus returns the part of the status that this agent knows without asking another. It takes an
@@ -65,7 +61,7 @@ func (a *Agent) statusWith(detour *finding.Finding) *api.StatusResponse {
 	}
 	s.HasQuorum = s.Reach == api.Reason_REASON_OK
 	_, s.Draining = a.Sessions().Draining()
-	health.Report(s, append(finding.NotReadyYet.Each(a.Starting()), detour)...)
+	report.Add(s, finding.AwaitsLeader.Worded(a.Starting()), detour)
 	return s
 }
 

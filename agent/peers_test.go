@@ -5,14 +5,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/api/health"
+	"github.com/raftlock/raftlock/internal/finding/report"
 )
 
 // The status of a new agent that sees nobody points at --join, if that is set.
 func TestNewAgentThatSeesNobody(t *testing.T) {
 	a := lonely(t, &slowStore{files: map[string][]byte{}}, func() time.Duration { return 0 })
 	for _, a.cfg.Joins = range []bool{false, true} {
-		if got := health.Doing(a.Problems()); strings.Contains(got, "check that --join names") != a.cfg.Joins {
+		if got := report.Doing(a.Problems()); strings.Contains(got, "check that --join names") != a.cfg.Joins {
 			t.Errorf("with --join: %t; it says %q", a.cfg.Joins, got)
 		}
 	}

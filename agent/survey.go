@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
@@ -49,15 +48,15 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	for _, m := range members.Servers {
 		m.Name = a.nameOfMember(m)
 		if m.Stalled = m.Stalled || m.ServerId == a.ServerID() && a.vitals.DiskHangs(); m.Stalled {
-			causes.Add(finding.DiskHangs.New(m.Name))
+			causes.Add(finding.DiskHangs.New(finding.Values{"agent": m.Name}))
 		}
 		if leaderless && m.ServerId == a.ServerID() && !m.Stalled && !m.Slow { // only a leader sets Slow
 			if delay := a.vitals.DiskDelay(); delay > linkpb.WriteMax {
-				causes.Add(finding.DiskSlow.New(m.Name, delay.Round(time.Millisecond)))
+				causes.Add(finding.DiskSlow.New(finding.Values{"agent": m.Name, "delay": delay.Round(time.Millisecond)}))
 			}
 		}
 		if m.Voter && !m.Counts() && !m.Silent && !m.Stalled { // those two show as missing
-			causes.Add(finding.NotCounted.New(m.Name, m.WhyNotCounted()))
+			causes.Add(finding.NotCounted.New(finding.Values{"agent": m.Name, "reason": m.WhyNotCounted()}))
 		}
 		if leaderless && m.Voter && m.Silent {
 			if lost := lostDisk(m, a.cfg.Gossip.Members(), members.Servers, a.ClusterID()); lost != nil {
@@ -81,7 +80,7 @@ func lostDisk(voter *linkpb.RaftServer, agents []membership.Member, servers []*l
 		inPlace := m.Name == voter.Name || voter.Name == voter.ServerId && m.Address == voter.Address
 		votes := slices.ContainsFunc(servers, func(s *linkpb.RaftServer) bool { return s.Voter && s.ServerId == m.ServerID })
 		if inPlace && !votes && !m.Dead && m.ClusterID == clusterID && m.ServerID != "" {
-			return finding.DiskLost.New(m.Name)
+			return finding.DiskLost.New(finding.Values{"agent": m.Name})
 		}
 	}
 	return nil
@@ -94,15 +93,15 @@ func ailments(m *linkpb.RaftServer, stateBytes uint64) (causes finding.List) {
 	switch {
 	case !m.Slow || m.Stalled:
 	case disk > 2*cpu: // waiting for a CPU prolongs a write too
-		causes.Add(finding.DiskSlow.New(m.Name, disk))
+		causes.Add(finding.DiskSlow.New(finding.Values{"agent": m.Name, "delay": disk}))
 	default:
-		causes.Add(finding.ShortOfCPU.New(m.Name, cpu))
+		causes.Add(finding.ShortOfCPU.New(finding.Values{"agent": m.Name, "delay": cpu}))
 	}
 	if v.GetDiskFault() != "" {
-		causes.Add(finding.DiskRefuses.New(m.Name, v.DiskFault))
+		causes.Add(finding.DiskRefuses.New(finding.Values{"agent": m.Name, "error": v.DiskFault}))
 	}
 	if v != nil && health.IsLow(stateBytes, v.StateMaxBytes) {
-		causes.Add(finding.DiskNearlyFull.New(m.Name, typed.Size(*v.StateMaxBytes), typed.Size(stateBytes)))
+		causes.Add(finding.DiskNearlyFull.New(finding.Values{"agent": m.Name, "room": typed.Size(*v.StateMaxBytes), "size": typed.Size(stateBytes)}))
 	}
 	return causes
 }
@@ -117,16 +116,16 @@ func (a *Agent) blockedPorts(members *linkpb.MembersAnswer, host finding.List) (
 		case m.Silent && m.ServerId == a.ServerID() && finding.LoopbackBind.In(host):
 			causes.Add(finding.LoopbackBind.From(host))
 		case m.Silent && isLoopback(newest) && !isLoopback(a.cfg.Address):
-			causes.Add(finding.LoopbackMember.New(name, newest))
+			causes.Add(finding.LoopbackMember.New(finding.Values{"agent": name, "address": newest}))
 		case !a.aliveInGossip(m.ServerId):
 			// Software is set only if the list came from the leader. gossipProblem covers the leader itself.
 			if m.Software != "" && m.ServerId != a.router.Leader().ServerID && !m.Silent && !m.Unlinked {
-				causes.Add(finding.UnheardMember.New(name))
+				causes.Add(finding.UnheardMember.New(finding.Values{"agent": name}))
 			}
 		case m.Silent:
-			causes.Add(finding.SilentMember.New(name, m.Address))
+			causes.Add(finding.SilentMember.New(finding.Values{"agent": name, "address": m.Address}))
 		case m.Unlinked:
-			causes.Add(finding.UnlinkedMember.New(name))
+			causes.Add(finding.UnlinkedMember.New(finding.Values{"agent": name}))
 		}
 	}
 	return causes
@@ -201,18 +200,18 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, li
 	}
 	if len(blocked) > 0 {
 		if causes = a.whyNoAnswer(blocked, failures); len(members.Servers) == 0 { // without a member list, no voter is known to be down
-			return nil, finding.VotersUnreachable.New(strings.Join(causes.Sentences(), "; "))
+			return nil, finding.Because(finding.VotersUnreachable.New(nil), causes...)
 		}
 	}
 	if id := newest.LeaderId; id != "" && !answered[id] {
 		name, at := cmp.Or(a.nameOf(id), id), newest.LeaderAddress
-		if obstacle = finding.LeaderUnreachable.New(name, at); failures[at] != "" {
-			obstacle = finding.LeaderFails.New(name, at, failures[at])
+		if obstacle = finding.LeaderUnreachable.New(finding.Values{"agent": name, "address": at}); failures[at] != "" {
+			obstacle = finding.LeaderFails.New(finding.Values{"agent": name, "address": at, "error": failures[at]})
 		}
 	} else if id == "" && a.Sessions().ReachAge() >= electionOverdue {
 		obstacle = stuckElection(members.Servers)
 		if len(members.Servers) == 0 && (newest.Member || informed != "") && newestLog == (consensus.LogEnd{}) {
-			obstacle = finding.NoLog.New()
+			obstacle = finding.NoLog.New(nil)
 		}
 	}
 	return causes, obstacle
@@ -237,12 +236,12 @@ func (a *Agent) whyNoAnswer(agents []membership.Member, failures map[string]stri
 		}
 	}
 	if len(refused) > 0 {
-		causes.Add(finding.ForeignTarget.New(finding.FirstOf(refused)))
+		causes.Add(finding.ForeignTarget.New(finding.Values{"failure": finding.FirstOf(refused)}))
 	}
 	if len(errs) > 0 {
-		causes.Add(finding.NoAnswerBecause.New(someOf(silent), someOf(errs)))
+		causes.Add(finding.NoAnswerBecause.New(finding.Values{"agents": someOf(silent), "errors": someOf(errs)}))
 	} else if len(silent) > 0 { // an agent of another cluster has answered in their place
-		causes.Add(finding.NoAnswer.New(someOf(silent)))
+		causes.Add(finding.NoAnswer.New(finding.Values{"agents": someOf(silent)}))
 	}
 	return causes
 }
@@ -266,7 +265,7 @@ func stuckElection(servers []*linkpb.RaftServer) *finding.Finding {
 	if answering <= voters/2 {
 		return nil
 	}
-	return finding.ElectionStuck.New(answering, voters)
+	return finding.ElectionStuck.New(finding.Values{"answering": answering, "voters": voters})
 }
 
 // diskObstacle names the agents whose hung disks keep the leader from granting locks. It is nil
@@ -279,7 +278,7 @@ func (a *Agent) diskObstacle(members *linkpb.MembersAnswer, leader string) *find
 		case !m.Voter:
 			continue
 		case m.Stalled && m.ServerId == leader:
-			return finding.LeaderDiskHangs.New(a.nameOfMember(m))
+			return finding.LeaderDiskHangs.New(finding.Values{"agent": a.nameOfMember(m)})
 		case m.Stalled:
 			stalled = append(stalled, a.nameOfMember(m))
 		case !m.Silent:
@@ -290,14 +289,14 @@ func (a *Agent) diskObstacle(members *linkpb.MembersAnswer, leader string) *find
 	if len(stalled) == 0 || working > voters/2 {
 		return nil
 	}
-	return finding.TooFewDisks.New(someOf(stalled))
+	return finding.TooFewDisks.New(finding.Values{"agents": someOf(stalled)})
 }
 
 // gossipProblem says what keeps gossip from working. It returns nil if gossip shows no symptom.
 func (a *Agent) gossipProblem(host finding.List) *finding.Finding {
 	symptom := finding.UDPNotSent.From(host)
 	if id := a.leaderReached(); symptom == nil && id != "" && id != a.ServerID() && !a.aliveInGossip(id) {
-		symptom = finding.UnheardLeader.New(cmp.Or(a.nameOf(id), id))
+		symptom = finding.UnheardLeader.New(finding.Values{"agent": cmp.Or(a.nameOf(id), id)})
 	}
 	if symptom == nil {
 		return nil

@@ -55,11 +55,11 @@ func TestRefusedJoinIsNotBlamedOnTheNetwork(t *testing.T) {
 	const alone, failed = "sees no other agent, and the cluster may work without this host", "the last join of a:1 failed (no luck)"
 	for want, refusing := range map[string][]string{
 		alone + "; check the network, and that --join names a host that runs; " + failed: nil,
-		alone + ": " + failed: {"a:1: another key"},
+		alone + "; " + failed: {"a:1: another key"},
 	} {
 		a := new(Agent)
 		a.cfg.Bootstrap.ForeignTargets = func() ([]string, bool) { return refusing, true }
-		if got := finding.Sentence(a.whyIsolated("", finding.List{finding.JoinFailed.New("a:1", "no luck")})); got != want {
+		if got := finding.Sentence(a.whyIsolated(nil, finding.List{finding.JoinFailed.New(finding.Values{"target": "a:1", "error": "no luck"})})); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -41,19 +41,19 @@ func (p *Pool) JoinProblem() *finding.Finding {
 	case outsideValidity(failed), shortage.Is(failed):
 	case p.isForeign(failed):
 		// It may be a host of this cluster with a newer key. The log and ForeignTargets have the long text.
-		return finding.JoinRefused.New(target)
+		return finding.JoinRefused.New(finding.Values{"target": target})
 	case otherPort && t.isName():
-		return finding.JoinNameOtherPort.New(target, failed, port)
+		return finding.JoinNameOtherPort.New(finding.Values{"target": target, "error": failed, "port": port})
 	case otherPort:
-		return finding.JoinOtherPort.New(target, failed, port)
+		return finding.JoinOtherPort.New(finding.Values{"target": target, "error": failed, "port": port})
 	case !hostIsSilent(failed) && t.isName():
-		return finding.JoinNamePort.New(target, failed, port)
+		return finding.JoinNamePort.New(finding.Values{"target": target, "error": failed, "port": port})
 	case !hostIsSilent(failed):
-		return finding.JoinPort.New(target, failed, port)
+		return finding.JoinPort.New(finding.Values{"target": target, "error": failed, "port": port})
 	case t.isName():
-		return finding.JoinName.New(target, failed)
+		return finding.JoinName.New(finding.Values{"target": target, "error": failed})
 	}
-	return finding.JoinFailed.New(target, failed)
+	return finding.JoinFailed.New(finding.Values{"target": target, "error": failed})
 }
 
 // hostIsSilent reports whether nothing has answered at an address, so that nothing points to a wrong port.

@@ -22,7 +22,7 @@ const (
 func (p *Pool) LookupProblem() *finding.Finding {
 	for _, t := range p.targets {
 		if err, _ := p.lookupErrors.Load(t.host); err != nil {
-			return finding.Unresolved.New(err)
+			return finding.Unresolved.New(finding.Values{"error": err})
 		}
 	}
 	return nil

@@ -90,15 +90,15 @@ func (p *Pool) diagnoseUDP() (problem *finding.Finding, blocked bool) {
 		return nil, false
 	}
 	if loopback != "" && p.onAnotherHost(w.agents) {
-		return finding.UDPOnLoopback.New(loopback), false
+		return finding.UDPOnLoopback.New(finding.Values{"address": loopback}), false
 	}
 	if w.unsent {
-		return finding.UDPNotSent.New(port), true
+		return finding.UDPNotSent.New(finding.Values{"port": port}), true
 	}
 	if names := p.withoutCommonKey(keys, w.agents); len(names) > 0 {
-		return finding.UDPWithoutKey.New(strings.Join(names, ", ")), false
+		return finding.UDPWithoutKey.New(finding.Values{"agents": strings.Join(names, ", ")}), false
 	}
-	return finding.UDPUnanswered.New(strings.Join(w.agents, ", "), port), true
+	return finding.UDPUnanswered.New(finding.Values{"agents": strings.Join(w.agents, ", "), "port": port}), true
 }
 
 // ownLoopback returns the address on which this agent listens, or that it advertises, if that is a loopback address.

@@ -9,7 +9,7 @@ func (d *Daemon) findings() func() finding.List {
 		list := d.problems.List()
 		list.Add(loopback, outer, d.certificateRefused(), d.trust.ExpiringCA(), d.pool.UDPProblem(), d.pool.LookupProblem())
 		if err := d.trust.Shortage(); err != nil && !finding.AddressLost.In(list) { // a lost address causes the same error
-			list.Add(finding.CannotConnect.New(err))
+			list.Add(finding.CannotConnect.New(finding.Values{"error": err}))
 		}
 		list.Add(d.pool.JoinProblem())
 		return list

@@ -56,7 +56,7 @@ func (d *Daemon) certificateRefused() *finding.Finding {
 	if err == nil || len(d.agent.Raft().Servers()) == 1 && len(d.pool.All()) <= 1 {
 		return nil
 	}
-	return finding.Certificate.New(err)
+	return finding.Certificate.New(finding.Values{"error": err})
 }
 
 const (

@@ -84,7 +84,7 @@ func (d *Daemon) setRestartProblem(text string) {
 		d.problems.Set(finding.RestartFails, nil)
 		d.log.Info("the files are right again: the agent can be restarted")
 	} else {
-		f := finding.RestartFails.New(text)
+		f := finding.RestartFails.New(finding.Values{"errors": text})
 		d.problems.Set(finding.RestartFails, f)
 		d.log.Error("the agent would not come back from a restart", key.Reason, f.Text)
 	}

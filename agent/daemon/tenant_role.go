@@ -47,7 +47,7 @@ func (d *Daemon) openTenant() error {
 	cfg.Dial = func(ctx context.Context, address string, login *linkpb.Login) (link.UpConn, *linkpb.Welcome, error) {
 		conn, welcome, err := link.DialTenant(ctx, secured, address, login)
 		if errors.Is(err, trust.ErrWrongServer) {
-			err = fmt.Errorf("%w: %w, at %s", route.ErrCredentials, err, address)
+			err = route.LoginError{Err: fmt.Errorf("%w, at %s", err, address)}
 		}
 		return conn, welcome, err
 	}

@@ -5,11 +5,12 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
-	"github.com/raftlock/raftlock/api/health"
 	"github.com/raftlock/raftlock/api/reasons"
 	"github.com/raftlock/raftlock/internal/chore"
+	"github.com/raftlock/raftlock/internal/finding/report"
 )
 
 const (
@@ -88,14 +89,10 @@ func (d *Daemon) statusLine() string {
 // role describes this agent's part in the cluster, such as "follower of b".
 func (d *Daemon) role() string {
 	if d.agent == nil {
-		return "tenant's sidecar " + d.local.Name() + ": " + cmp.Or(health.Doing(d.local.Problems()), reasons.Name(d.local.Reach()))
+		return "tenant's sidecar " + d.local.Name() + ": " + cmp.Or(report.Doing(d.local.Problems()), reasons.Name(d.local.Reach()))
 	}
 	if d.agent.ClusterID() == "" {
-		why := d.agent.Bootstrap().Status().Doing
-		if why == "" {
-			return "not in a cluster yet" // the agent has only just started
-		}
-		return "not in a cluster yet: " + why
+		return strings.TrimSuffix("not in a cluster yet: "+d.agent.Bootstrap().Status().Doing.GetText(), ": ")
 	}
 	if d.agent.Leading() {
 		return "leader"

@@ -52,9 +52,9 @@ func (g *Guard) ExpiringCA() *finding.Finding {
 	case ca == c.chain[0] || ca.NotAfter.Sub(now) >= renewalNotice:
 		return nil
 	case now.After(ca.NotAfter):
-		return finding.CAExpired.New(g.nameOf(c, ca), validityProblem(ca, now))
+		return finding.CAExpired.New(finding.Values{"certificate": g.nameOf(c, ca), "error": validityProblem(ca, now)})
 	}
-	return finding.CAExpires.New(g.nameOf(c, ca), ca.NotAfter.UTC().Format(dateLayout))
+	return finding.CAExpires.New(finding.Values{"certificate": g.nameOf(c, ca), "date": ca.NotAfter.UTC().Format(dateLayout)})
 }
 
 func (g *Guard) currentCertificate() *credential {

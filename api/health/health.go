@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // Condition is one way in which an agent or its cluster is not healthy.
@@ -34,7 +35,8 @@ type Verdict []Condition
 
 // Of judges an agent's status.
 func Of(s *api.StatusResponse) (v Verdict) {
-	gone := len(voters(s, isMissing))
+	gone, findings := len(voters(s, isMissing)), finding.List(s.GetFindings())
+	problem := findings.First(finding.Problem)
 	add := func(c Condition, applies bool) {
 		if applies {
 			v = append(v, c)
@@ -42,19 +44,22 @@ func Of(s *api.StatusResponse) (v Verdict) {
 	}
 	noQuorum := s.GetReach() == api.Reason_REASON_NO_QUORUM
 	add(NoCluster, s.GetClusterId() == "")
-	add(Problem, s.GetDoing() != "")
+	add(Problem, problem != nil)
 	add(NoQuorum, noQuorum)
 	add(NoLeader, !noQuorum && (!s.GetHasQuorum() || s.Reach == api.Reason_REASON_NO_LEADER))
 	add(Draining, s.GetDraining())
 	add(Full, s != nil && s.StateMaxBytes != nil && s.StateBytes >= *s.StateMaxBytes)
-	add(Starting, s.GetStarting() != "")
+	add(Starting, findings.First(finding.Starting) != nil)
 	add(CatchingUp, s.GetBehind() > 0)
 	add(VoterMissing, gone > 0)
 	add(TooFewVoters, len(voters(s, anyNode))-gone < int(s.GetVotersWanted()))
 	add(SlowVoter, len(voters(s, (*api.Node).GetSlow)) > 0)
 	add(LowOnSpace, len(lowOnSpace(s)) > 0)
 	add(NotCounted, len(voters(s, isNotCounted)) > 0) // after the conditions that may be its cause
-	add(TenantsFault, s.GetTenantsFault() != "")
+	add(TenantsFault, findings.First(finding.Fault) != nil)
+	if finding.RestartFails.Is(problem) && !(v.Grants() && v.Ready()) { // a later failure must not hide why locks fail now
+		return slices.DeleteFunc(v, func(c Condition) bool { return c == Problem })
+	}
 	return v
 }
 

@@ -1,8 +1,6 @@
 package health
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -11,115 +9,119 @@ import (
 )
 
 // Summary puts the most urgent condition of a status into words. It is empty if all is well.
-func Summary(s *api.StatusResponse) string { return summary(s, Of(s)) }
+func Summary(s *api.StatusResponse) string { return finding.Sentence(summary(s, Of(s))...) }
 
-func summary(s *api.StatusResponse, v Verdict) string {
-	all, gone := voters(s, anyNode), voters(s, isMissing)
-	missing := ""
-	if len(gone) > 0 {
-		missing = " (missing: " + list(gone) + ")"
-	}
-	if lost := agentsWith(s, finding.DiskLost); len(lost) == 1 {
-		missing += "; " + lost[0] + " has lost its disk"
-	} else if len(lost) > 1 {
-		missing += "; " + list(lost) + " have lost their disks"
-	}
+func summary(s *api.StatusResponse, v Verdict) finding.List {
+	findings, all := finding.List(s.GetFindings()), len(voters(s, anyNode))
+	problem := findings.First(finding.Problem)
 	switch v.Worst() {
 	case NoCluster:
-		return cmp.Or(s.GetDoing(), "this agent belongs to no cluster yet")
+		if v.Has(Problem) {
+			return finding.List{problem}
+		}
+		return finding.List{finding.NotInCluster.New(nil)}
 	case Problem:
 		switch rest := v[1:]; {
-		case finding.CannotConnect.In(s.Findings) && !s.HasQuorum: // it cannot tell who is missing
+		case finding.CannotConnect.In(findings) && !s.HasQuorum: // it cannot tell who is missing
 		case s.Reach == api.Reason_REASON_NO_QUORUM, s.Reach == api.Reason_REASON_NO_LEADER:
-			return Unreachable(s.Reach) + missing + "; " + s.Doing
+			return append(unreachable(s), problem)
 		case rest.Degraded(): // a problem can last for weeks, and must not hide a missing voter
-			return s.Doing + "; also degraded: " + summary(s, rest)
+			return finding.List{problem, finding.AlsoDegraded.New(finding.Values{"summary": finding.Sentence(summary(s, rest)...)})}
 		}
-		return s.Doing
+		return finding.List{problem}
 	case NoQuorum:
-		return Unreachable(s.Reach) + missing + "; holds stay valid to their deadlines"
+		return append(unreachable(s), finding.HoldsStayValid.New(nil))
 	case NoLeader:
-		return Unreachable(s.Reach) + missing
+		return unreachable(s)
 	case Draining:
-		return "this agent is being drained; raftlock admin drain --cancel ends that"
+		return finding.List{finding.Draining.New(nil)}
 	case Full:
-		return fullText(s)
+		return full(s)
 	case Starting:
-		return s.Starting + "; stop no other host"
+		return finding.List{findings.First(finding.Starting), finding.StopNoOther.New(nil)}
 	case CatchingUp:
-		return fmt.Sprintf("this voter catches up, and lacks %d of the log's entries", s.Behind)
+		return finding.List{finding.CatchingUp.New(finding.Values{"entries": s.Behind})}
 	case VoterMissing:
-		return fmt.Sprintf("%d of %d voters missing: %s", len(gone), len(all), list(gone))
+		gone := voters(s, isMissing)
+		return finding.List{finding.VotersMissing.New(finding.Values{"count": len(gone), "voters": all, "agents": list(gone)})}
 	case TooFewVoters:
-		return fmt.Sprintf("only %d of %d voters", len(all), s.VotersWanted)
+		return finding.List{finding.TooFewVoters.New(finding.Values{"count": all, "voters": s.VotersWanted})}
 	case SlowVoter:
-		return "slow disk or CPU on " + list(voters(s, (*api.Node).GetSlow))
+		return finding.List{finding.SlowVoters.New(finding.Values{"agents": list(voters(s, (*api.Node).GetSlow))})}
 	case LowOnSpace:
-		return cmp.Or(diskFaults(s), "little disk space on "+list(lowOnSpace(s)))
+		return diskFaults(s)
 	case NotCounted:
 		names := voters(s, isNotCounted)
-		return fmt.Sprintf("%d of %d voters not counted: %s", len(names), len(all), list(names))
+		return finding.List{finding.VotersUncounted.New(finding.Values{"count": len(names), "voters": all, "agents": list(names)})}
 	case TenantsFault:
-		return "tenants: " + s.TenantsFault
+		return finding.List{finding.TenantsFault.New(finding.Values{"fault": finding.Sentence(findings.First(finding.Fault))})}
 	}
-	return ""
+	return nil
 }
 
-// Unreachable says what an agent does not reach. The cluster may work without that agent.
-func Unreachable(reach api.Reason) string {
-	if reach == api.Reason_REASON_NO_QUORUM {
-		return "no quorum is reachable from this host"
+// unreachable says what an agent does not reach. The cluster may work without that agent.
+func unreachable(s *api.StatusResponse) (words finding.List) {
+	switch gone, noQuorum := list(voters(s, isMissing)), s.Reach == api.Reason_REASON_NO_QUORUM; {
+	case noQuorum && gone == "":
+		words.Add(finding.NoQuorum.New(nil))
+	case noQuorum:
+		words.Add(finding.NoQuorumNamed.New(finding.Values{"agents": gone}))
+	case gone == "":
+		words.Add(finding.NoLeader.New(nil))
+	default:
+		words.Add(finding.NoLeaderNamed.New(finding.Values{"agents": gone}))
 	}
-	return "no leader is reachable from this host"
+	var lost []string
+	for _, f := range s.Findings {
+		if finding.DiskLost.Is(f) {
+			lost = append(lost, f.Values["agent"])
+		}
+	}
+	if len(lost) == 1 {
+		words.Add(finding.OneDiskLost.New(finding.Values{"agent": lost[0]}))
+	} else if len(lost) > 1 {
+		words.Add(finding.DisksLost.New(finding.Values{"agents": list(lost)}))
+	}
+	return words
 }
 
-// fullText says why the cluster has no room for locks. One full disk is enough for that while another voter is missing.
-func fullText(s *api.StatusResponse) string {
-	cure := ", so new locks are refused; release locks, or free disk space"
-	if s.GetStateMaxBytes() == 0 { // not even an empty state would fit
-		cure = ", so new locks are refused; free disk space"
+// full says why the cluster has no room for locks. One full disk is enough for that while another voter is missing.
+func full(s *api.StatusResponse) finding.List {
+	noRoom := s.GetStateMaxBytes() == 0 // not even an empty state would fit
+	cure := finding.ReleaseLocks.New(nil)
+	if noRoom {
+		cure = finding.FreeSpace.New(nil)
 	}
 	short, gone := lowOnSpace(s), voters(s, isMissing)
 	switch faults := diskFaults(s); {
-	case faults != "" && s.GetStateMaxBytes() == 0:
-		return "too few voters can store new locks: " + faults
-	case faults != "": // the others are a majority, and are full
-		return "too few voters can store new locks: " + faults + "; release locks, or free disk space"
-	case len(short) == 0 && s.GetStateMaxBytes() == 0:
-		return "too few voters can store new locks: their disks are full, or refuse writes"
+	case finding.DiskRefuses.In(faults) && noRoom:
+		return finding.List{finding.DisksRefuse.New(finding.Values{"faults": finding.Sentence(faults...)})}
+	case finding.DiskRefuses.In(faults): // the others are a majority, and are full
+		return finding.List{finding.DisksRefuse.New(finding.Values{"faults": finding.Sentence(faults...)}), cure}
+	case len(short) == 0 && noRoom:
+		return finding.List{finding.FullOrRefusing.New(nil)}
 	case len(short) == 0: // a brief status names no voters
-		return "too few voters have disk space" + cure
+		return finding.List{finding.Full.New(nil), cure}
 	case len(short) == len(voters(s, anyNode)):
-		return "the voters' disks are full" + cure
+		return finding.List{finding.FullEverywhere.New(nil), cure}
 	case len(gone) > 0:
-		return "too few voters have disk space (short of space: " + list(short) + "; missing: " + list(gone) + ")" + cure
+		return finding.List{finding.FullOrMissing.New(finding.Values{"agents": list(short), "missing": list(gone)}), cure}
 	}
-	return "too few voters have disk space (short of space: " + list(short) + ")" + cure
+	return finding.List{finding.FullNamed.New(finding.Values{"agents": list(short)}), cure}
 }
 
-// diskFaults says what is wrong with the voters' disks, if one of them refuses writes. Otherwise it returns "".
-func diskFaults(s *api.StatusResponse) string {
-	var texts []string
+// diskFaults says which voters' disks refuse writes, and which others have little room.
+func diskFaults(s *api.StatusResponse) (faults finding.List) {
 	short := lowOnSpace(s)
 	for _, f := range s.GetFindings() {
 		if i := slices.Index(short, f.Values["agent"]); i >= 0 && finding.DiskRefuses.Is(f) {
-			texts, short = append(texts, f.Text), slices.Delete(short, i, i+1)
+			faults, short = append(faults, f), slices.Delete(short, i, i+1)
 		}
 	}
-	if len(texts) > 0 && len(short) > 0 {
-		texts = append(texts, "little disk space on "+list(short))
+	if len(short) > 0 {
+		faults.Add(finding.LowOnSpace.New(finding.Values{"agents": list(short)}))
 	}
-	return strings.Join(texts, "; ")
-}
-
-// agentsWith names the agents about which the status has a kind of finding.
-func agentsWith(s *api.StatusResponse, kind *finding.Row) (names []string) {
-	for _, f := range s.GetFindings() {
-		if kind.Is(f) {
-			names = append(names, f.Values["agent"])
-		}
-	}
-	return names
+	return faults
 }
 
 // voters names the voters for which is returns true.

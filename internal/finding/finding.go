@@ -1,5 +1,5 @@
 // Package finding has the table of everything that an agent's status can report, and makes findings from its rows.
-// A finding carries its words with it, so a program can show one that its own table lacks. Package health derives the
+// A finding carries its words with it, so a program can show one that its own table lacks. Package report derives the
 // status's other fields from a list of findings. No function here starts a goroutine.
 package finding
 
@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"google.golang.org/protobuf/proto"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
@@ -24,6 +26,8 @@ const (
 	Warning  = api.Finding_SEVERITY_WARNING
 	// Advice is never sent. raftlock status derives it from the list of agents, which every release sends.
 	Advice api.Finding_Severity = -1
+	// Condition is never sent either. health.Summary derives it from the status's fields.
+	Condition api.Finding_Severity = -2
 )
 
 // Row describes one kind of finding.
@@ -37,8 +41,7 @@ type Row struct {
 	// Symptom lets every problem further up in the table hide this problem.
 	Symptom bool
 	// Text says what was observed. Cure says what that proves to be the right step, and is empty if it proves none.
-	// Both may have names in braces, which New replaces. {manual} stands for Manual. A name of several words
-	// describes prose for the manual, and gets no entry in the finding's Values.
+	// Both may have names in braces, which New replaces. {manual} stands for Manual.
 	Text, Cure string
 	// Manual is the page that says more, such as "docs/repair.md#a-voter-is-slow".
 	Manual string
@@ -59,40 +62,46 @@ func (r *Row) or(text, cure string) *Row {
 	return row(other)
 }
 
-// Names returns the names for which New needs values, in the order in which they first appear in Text and Cure.
-func (r *Row) Names() (names []string) {
-	for _, part := range strings.Split(r.Text+r.Cure, "{")[1:] {
-		if name, _, _ := strings.Cut(part, "}"); name != "manual" && !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	return names
-}
+// orCure adds a row that differs from r only in its cure.
+func (r *Row) orCure(cure string) *Row { return r.or(r.Text, cure) }
 
-// New returns a finding of this kind. It takes one value for each of Names, and prints it as fmt.Sprint does.
-func (r *Row) New(values ...any) *Finding {
+// Values has a value for each name in a row's text and cure. They are printed as fmt.Sprint does.
+type Values map[string]any
+
+// New returns a finding of this kind.
+func (r *Row) New(values Values) *Finding {
 	f := &Finding{Code: r.Code, Severity: r.Severity, Manual: r.Manual, Values: map[string]string{}}
-	pairs, names := []string{"{manual}", r.Manual}, r.Names()
-	for i, name := range names[:min(len(names), len(values))] {
-		value := strings.ToValidUTF8(fmt.Sprint(values[i]), "?") // protobuf would not encode it
-		pairs = append(pairs, "{"+name+"}", value)
-		if !strings.Contains(name, " ") {
-			f.Values[name] = value
-		}
+	pairs := []string{"{manual}", r.Manual}
+	for name, value := range values {
+		f.Values[name] = strings.ToValidUTF8(fmt.Sprint(value), "?") // protobuf would not encode it
+		pairs = append(pairs, "{"+name+"}", f.Values[name])
 	}
 	fill := strings.NewReplacer(pairs...)
 	f.Text, f.Cure = fill.Replace(r.Text), fill.Replace(r.Cure)
 	return f
 }
 
-// Each returns one finding for each value that is not empty. The row must have one name.
-func (r *Row) Each(values ...string) (list List) {
-	for _, value := range values {
-		if value != "" {
-			list.Add(r.New(value))
-		}
+// Worded returns a finding with this row's code, and a text that has travelled without one. It returns nil for "".
+func (r *Row) Worded(text string) *Finding {
+	if text == "" {
+		return nil
 	}
-	return list
+	return &Finding{Code: r.Code, Severity: r.Severity, Manual: r.Manual, Text: text}
+}
+
+// Because returns a copy of f whose cure goes on with what its likely causes say. Those that are nil are left out.
+func Because(f *Finding, causes ...*Finding) *Finding {
+	f = proto.CloneOf(f)
+	f.Cure = join(f.Cure, Sentence(causes...))
+	return f
+}
+
+// On returns a copy of f that names the agent which has found it.
+func On(agent string, f *Finding) *Finding {
+	named := &Finding{Values: map[string]string{"agent": agent}}
+	proto.Merge(named, f)
+	named.Text = agent + ": " + named.Text
+	return named
 }
 
 // Is reports whether f has this row's code. f may be nil.
@@ -109,12 +118,16 @@ func (r *Row) From(list List) *Finding {
 	return nil
 }
 
-// Sentence joins the text and the cure of f. It returns "" for nil.
-func Sentence(f *Finding) string {
-	if f.GetCure() == "" {
-		return f.GetText()
+// Sentence joins the texts and the cures of those findings that are not nil.
+func Sentence(findings ...*Finding) (sentence string) {
+	for _, f := range findings {
+		sentence = join(sentence, f.GetText(), f.GetCure())
 	}
-	return f.Text + "; " + f.Cure
+	return sentence
+}
+
+func join(clauses ...string) string {
+	return strings.Join(slices.DeleteFunc(clauses, func(c string) bool { return c == "" }), "; ")
 }
 
 // Some joins names for a finding's value, and only counts those beyond the limit.

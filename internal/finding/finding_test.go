@@ -9,13 +9,20 @@ import (
 )
 
 func TestNewFillsInTheValues(t *testing.T) {
-	r := Row{Code: "c", Text: "{agent} takes {delay}{some prose}", Cure: "restart {agent}, or see {manual}", Manual: "docs/x.md"}
-	f := r.New("{delay}\xff", 5, " s")
+	r := Row{Code: "c", Text: "{agent} takes {delay} s", Cure: "restart {agent}, or see {manual}", Manual: "docs/x.md"}
+	f := r.New(Values{"agent": "{delay}\xff", "delay": 5})
 	if got, want := Sentence(f), "{delay}? takes 5 s; restart {delay}?, or see docs/x.md"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if !maps.Equal(f.Values, map[string]string{"agent": "{delay}?", "delay": "5"}) {
 		t.Errorf("the values are %q", f.Values)
+	}
+}
+
+func TestCausesGoIntoTheCureOfACopy(t *testing.T) {
+	f := &Finding{Text: "seen"}
+	if got := Because(f, nil, &Finding{Text: "a", Cure: "b"}, &Finding{Text: "c"}); got.Text != "seen" || got.Cure != "a; b; c" || f.Cure != "" {
+		t.Errorf("got %v from %v", got, f)
 	}
 }
 
@@ -31,9 +38,9 @@ func TestFindingHidesOnlyThoseAboutItsAgent(t *testing.T) {
 
 func TestBoardKeepsOneFindingForEachCode(t *testing.T) {
 	var b Board
-	b.Set(DataDeleted, DataDeleted.New("/a"))
-	b.Set(RestartFails, RestartFails.New("broken"))
-	b.Set(DataDeleted, DataReplaced.New("/b"))
+	b.Set(DataDeleted, DataDeleted.New(Values{"directory": "/a"}))
+	b.Set(RestartFails, RestartFails.New(Values{"errors": "broken"}))
+	b.Set(DataDeleted, DataReplaced.New(Values{"directory": "/b"}))
 	b.Set(RestartFails, nil)
 	if got := b.List(); len(got) != 1 || got[0].Values["directory"] != "/b" {
 		t.Errorf("got %v", got)
@@ -46,6 +53,7 @@ func TestRowsAreComplete(t *testing.T) {
 		switch {
 		case !regexp.MustCompile(`^[a-z]+(_[a-z]+)*$`).MatchString(r.Code), r.Severity == 0, r.Text == "", !strings.HasPrefix(r.Manual, "docs/"):
 			t.Errorf("%+v lacks a code, a severity, a text or a page", r)
+		case r.Severity == Condition: // it may have the code of a finding
 		case first.Severity != r.Severity || first.Symptom != r.Symptom || !slices.Equal(first.Hides, r.Hides):
 			t.Errorf("two different rows have the code %s", r.Code)
 		case r.Symptom && r.Severity != Problem:

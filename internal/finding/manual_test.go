@@ -19,7 +19,7 @@ This page lists what an agent can report in [its status](status.md), and links t
 
 Scripts find the list under ` + "`findings` in `raftlock status --json` and in `GET /cluster/info`. Compare the `code`, because the words can change.\n"
 
-// Advice has no section: it is not in the JSON, and the status prints all that there is to say.
+// Advice and conditions have no section: they are not among the findings in the JSON.
 var sections = []struct {
 	severity     api.Finding_Severity
 	title, intro string
@@ -52,7 +52,7 @@ func TestReferenceIsFresh(t *testing.T) {
 func wordings(r *Row) []string {
 	var texts []string
 	for _, other := range Table {
-		if other.Code == r.Code && !slices.Contains(texts, other.Text) {
+		if other.Code == r.Code && other.Severity == r.Severity && !slices.Contains(texts, other.Text) {
 			texts = append(texts, other.Text)
 		}
 	}

@@ -15,9 +15,9 @@ var (
 		Text: "another agent runs on a copy of this data directory, at {address}",
 		Cure: "first find out which host is the clone; stop only its agent, and start that with an empty --data-dir and the original in --join",
 	})
-	DuplicateThere = Duplicate.or(Duplicate.Text+": this agent is the working member, so keep its data",
+	DuplicateThere = Duplicate.or("another agent runs on a copy of this data directory, at {address}: this agent is the working member, so keep its data",
 		"stop the other one, and start that with an empty --data-dir and this one in --join")
-	DuplicateHere = Duplicate.or(Duplicate.Text+": the other agent is the working member, so keep its data",
+	DuplicateHere = Duplicate.or("another agent runs on a copy of this data directory, at {address}: the other agent is the working member, so keep its data",
 		"stop this one, and start it with an empty --data-dir and the other one in --join")
 	DuplicateOutdated = Duplicate.or("this agent has an outdated copy of the only voter, which ran at {address} and does not answer now",
 		"start that voter again, and do not restart this agent. Only if the voter and its disk are gone for good, "+
@@ -60,10 +60,10 @@ var (
 		Text:  "this host no longer has the address {address}, so other agents cannot connect to it",
 		Cure:  "set --bind to the new address, or to an interface or subnet, and restart the agent",
 	})
-	AdvertisedLost = AddressLost.or(AddressLost.Text, "change --advertise, and restart the agent")
-	AddressFloats  = AddressLost.or(AddressLost.Text, "restart the agent if it should use {other}, which may be a floating address")
-	AddressAwaited = AddressLost.or(AddressLost.Text+": the agent waits for a usable address that matches --bind {bind}", "")
-	AddressUnknown = AddressLost.or(AddressLost.Text+": {error}", "")
+	AdvertisedLost = AddressLost.orCure("change --advertise, and restart the agent")
+	AddressFloats  = AddressLost.orCure("restart the agent if it should use {other}, which may be a floating address")
+	AddressAwaited = AddressLost.orCure("the agent waits for a usable address that matches --bind {bind}")
+	AddressUnknown = AddressLost.or("this host no longer has the address {address}, so other agents cannot connect to it: {error}", "")
 	CannotConnect  = row(Row{
 		Code: "cannot_connect", Severity: Problem, Manual: "docs/repair.md#a-connection-fails",
 		Hides: []string{"no_answer", "silent_member", "unlinked_member", "not_in_gossip", "udp", "own_loopback", "loopback", "outer_address", "voters_down"},
@@ -75,7 +75,7 @@ var (
 	})
 	TenantLink = row(Row{
 		Code: "tenant_link", Severity: Problem, Symptom: true, Manual: "docs/tenants.md",
-		Text: "{what is wrong with the token or the pins}", // refusals have the same text
+		Text: "this sidecar cannot log in: {error}",
 	})
 	ServersUnreachable = TenantLink.or("cannot reach the servers: {error}", "")
 	ServersAtWrongPort = TenantLink.or("cannot reach the servers: {error}", "a tenant's --join takes the servers' port for tenants (7953 if you give none), not their gossip or peer port")
@@ -85,37 +85,48 @@ var (
 	NamedLeaderSilent  = TenantLink.or("cannot reach the leader at {address}: check that host, and the firewalls between here and there, and look for lost packets or a full link", "")
 	NoCluster          = row(Row{
 		Code: "no_cluster", Severity: Problem, Symptom: true, Hides: []string{"two_clusters"}, Manual: "docs/operate.md#a-first-start",
-		Text: "{one of the following, with the agents and settings concerned}",
+		Text: "waiting for a cluster to join",
 	})
-	NoClusterToJoin       = NoCluster.or("waiting for a cluster to join", "")
 	NoClusterForForwarder = NoCluster.or("waiting for a cluster: this agent may not vote, since its --role is forwarder", "")
 	NoClusterUnnamed      = NoCluster.or("waiting for a cluster: --initial does not name this agent", "")
-	NoClusterTooFew       = NoCluster.or("waiting for more agents", "")
+	NoClusterTooFew       = NoCluster.or("waiting for more agents, found {found} of {voters} voters: {agents}", "")
 	NoClusterSettling     = NoCluster.or("waiting for the list of agents to settle", "")
 	NoClusterTrying       = NoCluster.or("waiting for the list of agents to settle: a host in --join, or a name server, has not answered yet", "")
-	NoClusterAlone        = NoCluster.or("waiting up to {seconds} s before it starts a cluster alone, because one may already run at a join target that does not answer:", "")
-	NoClusterForeign      = NoCluster.or("not starting a cluster, because a join target does not belong to it:", "")
-	NoClusterOtherFounds  = NoCluster.or("waiting for another agent to start the cluster:", "")
-	NoClusterPromised     = NoCluster.or("waiting for the agent that starts the cluster:", "")
-	NoClusterAsking       = NoCluster.or("asking the first voters to form a cluster:", "")
-	NoClusterNotAgreed    = NoCluster.or("starting the cluster, but not all agents have agreed:", "")
-	NoClusterPausing      = NoCluster.or("waiting before asking again the agents that did not agree; so far there are", "")
-	NoClusterFound        = NoCluster.or("found a cluster, and asks its members about it:", "")
-	NoClusterSeveral      = NoCluster.or("sees more than one cluster, and joins none of them:", "")
-	NoClusterRecovered    = NoCluster.or("sees a cluster and another one that was made from it, and joins none of them, because these agents may still reach a leader of the old one:", "")
+	NoClusterAlone        = NoCluster.or("waiting up to {seconds} s before it starts a cluster alone, because one may already run at a join target that does not answer: {target}", "")
+	NoClusterForeign      = NoCluster.or("not starting a cluster, because a join target does not belong to it: {failure}", "")
+	NoClusterOtherFounds  = NoCluster.or("waiting for another agent to start the cluster: {founder}", "")
+	NoClusterPromised     = NoCluster.or("waiting for the agent that starts the cluster: {founder} (cluster id {cluster})", "")
+	NoClusterAsking       = NoCluster.or("asking the first voters to form a cluster: {agents}", "")
+	NoClusterNotAgreed    = NoCluster.or("starting the cluster, but not all agents have agreed", "")
+	NoClusterPausing      = NoCluster.or("waiting before asking again the agents that did not agree; so far there are {agents}", "")
+	NoClusterFound        = NoCluster.or("found a cluster, and asks its members about it: {cluster} on {agents}", "")
+	NoClusterSeveral      = NoCluster.or("sees more than one cluster, and joins none of them: {clusters}", "")
+	NoClusterRecovered    = NoCluster.or("sees a cluster and another one that was made from it, and joins none of them, because these agents may still reach a leader of the old one: {agents}", "")
 	NoClusterReturning    = NoCluster.or("returning to its cluster", "")
 	NoClusterStandby      = NoCluster.or("waiting up to {seconds} s for the standby {agents}, which may have been recovered while this only voter was away", "")
 	NoClusterForTenant    = NoCluster.or("looking for the leader", "")
-	// Without this hint, the operator might start more new agents or change --initial, and get a second cluster.
-	FindsNobody = NoCluster.or("sees no other agent: if the cluster exists already, check that --join names a host of it that runs", "")
-	Isolated    = row(Row{
+	// These are only given to Because. Without the first, the operator might start more new agents or change --initial, and
+	// get a second cluster.
+	FindsNobody     = NoCluster.or("sees no other agent: if the cluster exists already, check that --join names a host of it that runs", "")
+	InitialLacks    = NoCluster.or("--initial does not name this agent, so it starts none", "")
+	InitialMisnames = NoCluster.or("--initial names {listed}, and that agent's --name is {name}: write the same name in both, on every agent", "")
+	InitialDiffers  = NoCluster.or("--initial is {initial} on {name}, but differs on {other}: it must be the same on every agent (agents with other settings: {count})", "")
+	ExpectDiffers   = NoCluster.or("--expect is {theirs} on {other}, but {expect} on {name}: it must be the same on every agent (agents with other settings: {count})", "")
+	FoundsNone      = NoCluster.or("it founds none by itself",
+		"run raftlock admin init only at a first start, or if no agent of the cluster survives: see docs/recover.md#no-agent-survives")
+	OtherJoinsOnly   = NoCluster.or("if this lasts, a first voter may have --join-only, with which it waits for raftlock admin init", "")
+	FirstVoterAbsent = NoCluster.or("no agent named {agents} is in view: it does not run, has another --name, or is out of reach", "")
+	FirstVoterWaits  = NoCluster.or("{name} has not agreed: {reason}", "")
+	FounderCompetes  = NoCluster.or("{founder} is trying to found a cluster too", "if this lasts, run raftlock admin init on {founder} instead")
+	FounderSilent    = NoCluster.or("{founder} has begun to found a cluster",
+		"if it is down, start it. Only if its data is lost for good, run raftlock admin forget-founder {cluster} on each agent that waits for {founder}")
+	Isolated = row(Row{
 		Code: "isolated", Severity: Problem, Symptom: true, Manual: "docs/repair.md#a-host-is-cut-off",
 		Text: "sees no other agent, and the cluster may work without this host",
 		Cure: "check the network, and that --join names a host that runs",
 	})
-	IsolatedJoinFailed = Isolated.or(Isolated.Text, Isolated.Cure+"; {what join_failed says}")
-	IsolatedBecause    = Isolated.or(Isolated.Text+": {what own_loopback, loopback, unresolved or join_failed says}", "")
-	TwoClusters        = row(Row{
+	IsolatedBecause = Isolated.orCure("")
+	TwoClusters     = row(Row{
 		Code: "two_clusters", Severity: Problem, Manual: "docs/repair.md#there-are-two-clusters",
 		Text: "sees more than one cluster in its gossip pool: {clusters}",
 	})
@@ -124,7 +135,7 @@ var (
 		Text: `tenant {tenant} may not use this sidecar's prefix {prefix}`,
 		Cure: "ask the cluster's operator for it, or stop all the tenant's sidecars and their programs, and start them again",
 	})
-	TenantOwnPrefix = TenantPrefix.or(TenantPrefix.Text, "ask the cluster's operator for it, or correct --prefix")
+	TenantOwnPrefix = TenantPrefix.orCure("ask the cluster's operator for it, or correct --prefix")
 	TenantMemory    = row(Row{
 		Code: "tenant_memory", Severity: Problem, Symptom: true, Manual: "docs/tenants.md",
 		Text: `tenant {tenant} has used up its quota "memory"`,
@@ -137,13 +148,13 @@ var (
 	})
 	VotersUnreachable = row(Row{
 		Code: "voters_unreachable", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/repair.md#a-host-is-cut-off",
-		Text: "{what foreign_target and no_answer say, if this agent has no list of members}",
+		Text: "cannot ask the voters",
 	})
 	LeaderUnreachable = row(Row{
 		Code: "leader_unreachable", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/repair.md#a-host-is-cut-off",
 		Text: "cannot connect to the leader {agent} at {address}",
 	})
-	LeaderFails = LeaderUnreachable.or(LeaderUnreachable.Text+" ({error})", "")
+	LeaderFails = LeaderUnreachable.or("cannot connect to the leader {agent} at {address} ({error})", "")
 	NoLog       = row(Row{
 		Code: "no_log", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/repair.md#if-the-cluster-never-had-a-leader",
 		Text: "no voter that answers has a log", Cure: "see {manual}",
@@ -165,19 +176,18 @@ var (
 
 // Why an agent is not ready, although locks work. The first one is in the status's field starting.
 var (
-	NotReadyYet = row(Row{
+	AwaitsLeader = row(Row{
 		Code: "starting", Severity: Starting, Hides: []string{"detour"}, Manual: "docs/agent.md#health-checks",
-		Text: "{one of the following}", // it travels as text, because the leader words most of them
+		Text: "waiting for a leader",
 	})
-	AwaitsLeader      = NotReadyYet.or("waiting for a leader", "")
-	AwaitsCheck       = NotReadyYet.or("waiting until the leader has checked the voters", "")
-	AwaitsOwnLog      = NotReadyYet.or("waiting until this voter has caught up with the leader", "")
-	AwaitsVoter       = NotReadyYet.or("waiting until voter {voter} has caught up with the leader", "")
-	AwaitsReplacement = NotReadyYet.or("waiting until voter {voter} has caught up with the leader or is replaced", "")
-	AwaitsVote        = NotReadyYet.or("waiting until this standby can take a missing vote: check its disk and its connection to the leader", "")
-	AwaitsVoters      = NotReadyYet.or("waiting for more voters: {how many are wanted}", "")
-	AwaitsPaths       = NotReadyYet.or("waiting until this voter and the other followers can connect to each other", "")
-	AwaitsDirectLink  = NotReadyYet.or("waiting until this agent reaches the leader at {address} without a detour", "")
+	AwaitsCheck       = AwaitsLeader.or("waiting until the leader has checked the voters", "")
+	AwaitsOwnLog      = AwaitsLeader.or("waiting until this voter has caught up with the leader", "")
+	AwaitsVoter       = AwaitsLeader.or("waiting until voter {voter} has caught up with the leader", "")
+	AwaitsReplacement = AwaitsLeader.or("waiting until voter {voter} has caught up with the leader or is replaced", "")
+	AwaitsVote        = AwaitsLeader.or("waiting until this standby can take a missing vote: check its disk and its connection to the leader", "")
+	AwaitsVoters      = AwaitsLeader.or("waiting for more voters: {target}", "")
+	AwaitsPaths       = AwaitsLeader.or("waiting until this voter and the other followers can connect to each other", "")
+	AwaitsDirectLink  = AwaitsLeader.or("waiting until this agent reaches the leader at {address} without a detour", "")
 	Detour            = row(Row{
 		Code: "detour", Severity: Starting, Manual: "docs/repair.md#a-host-is-cut-off",
 		Text: "no direct path to the leader {leader} at {address}",
@@ -193,11 +203,17 @@ const (
 	checkPath       = " and the load on both hosts, and look for lost packets or a full link"
 )
 
+const (
+	checkJoinName      = "check the addresses to which that name resolves"
+	checkJoinPort      = "--join takes the other agent's gossip port ({port} if you give none)"
+	checkJoinOtherPort = checkJoinPort + ", not the peer port that status lists"
+)
+
 // What an agent finds out about the network.
 var (
 	ForeignTarget = row(Row{
 		Code: "foreign_target", Severity: Outlook, Manual: "docs/operate.md#keys-and-certificates",
-		Text: "no connection to {target and error}",
+		Text: "no connection to {failure}",
 	})
 	OnDetour = row(Row{
 		Code: "on_detour", Severity: Outlook, Manual: "docs/repair.md#a-host-is-cut-off",
@@ -208,7 +224,7 @@ var (
 		Code: "no_answer", Severity: Outlook, Manual: "docs/operate.md#firewalls",
 		Text: "this agent gets no answer from {agents}", Cure: checkPeerPort,
 	})
-	NoAnswerBecause = NoAnswer.or(NoAnswer.Text+" ({errors})", checkPeerPort)
+	NoAnswerBecause = NoAnswer.or("this agent gets no answer from {agents} ({errors})", checkPeerPort)
 	SilentMember    = row(Row{
 		Code: "silent_member", Severity: Outlook, Manual: "docs/operate.md#firewalls",
 		Text: "the leader gets no answer from {agent} at {address}", Cure: checkAddress,
@@ -228,7 +244,8 @@ var (
 		Cure: "allow UDP port {port} between all hosts; until then, agents learn late of hosts that come or go",
 	})
 	UDPUnanswered = UDPNotSent.or("gossip reaches {agents} over TCP, but not over UDP",
-		UDPNotSent.Cure+"; if the port is open, look for an overloaded host, lost packets or a full link")
+		"allow UDP port {port} between all hosts; until then, agents learn late of hosts that come or go; "+
+			"if the port is open, look for an overloaded host, lost packets or a full link")
 	UDPWithoutKey = UDPNotSent.or("gossip cannot decrypt the packets of {agents}, with which this agent has no key in common",
 		"give all hosts the same key file")
 	UDPOnLoopback = UDPNotSent.or("this agent has the loopback address {address}, which other hosts cannot reach", "change --bind or --advertise")
@@ -254,11 +271,11 @@ var (
 		Text: "the last join of {target} failed ({error})",
 	})
 	JoinRefused       = JoinFailed.or("the last join of {target} failed (it answers, but the handshake fails: compare keys and certificates)", "")
-	JoinName          = JoinFailed.or(JoinFailed.Text, "check the addresses to which that name resolves")
-	JoinPort          = JoinFailed.or(JoinFailed.Text, "--join takes the other agent's gossip port ({port} if you give none)")
-	JoinOtherPort     = JoinFailed.or(JoinFailed.Text, JoinPort.Cure+", not the peer port that status lists")
-	JoinNamePort      = JoinFailed.or(JoinFailed.Text, JoinName.Cure+"; "+JoinPort.Cure)
-	JoinNameOtherPort = JoinFailed.or(JoinFailed.Text, JoinName.Cure+"; "+JoinOtherPort.Cure)
+	JoinName          = JoinFailed.orCure(checkJoinName)
+	JoinPort          = JoinFailed.orCure(checkJoinPort)
+	JoinOtherPort     = JoinFailed.orCure(checkJoinOtherPort)
+	JoinNamePort      = JoinFailed.orCure(checkJoinName + "; " + checkJoinPort)
+	JoinNameOtherPort = JoinFailed.orCure(checkJoinName + "; " + checkJoinOtherPort)
 	OuterAddress      = row(Row{
 		Code: "outer_address", Severity: Outlook, Manual: "docs/operate.md#addresses",
 		Text: "--advertise {address} is not an address of this host",
@@ -347,7 +364,7 @@ var (
 		Text: "the cluster stops if machine {machine} fails, because it has {count} of the {voters} voters",
 		Cure: "spread the voters over three or more machines: see {manual}, or docs/kubernetes.md#choose-a-layout (nodes.noMajority)",
 	})
-	CrowdedDegraded = CrowdedMachine.or(CrowdedMachine.Text, "move no voter until the cluster has {target} healthy voters")
+	CrowdedDegraded = CrowdedMachine.orCure("move no voter until the cluster has {target} healthy voters")
 	CriticalMachine = row(Row{
 		Code: "critical_machine", Severity: Warning, Manual: "docs/status.md#a-machine-that-must-not-fail",
 		Text: "the cluster stops if machine {machines} fails, until all voters count again",
@@ -357,11 +374,11 @@ var (
 		Text: "the cluster stops if {agent} fails: it is to have 1 voter, and a standby cannot take over without a majority",
 		Cure: "run raftlock admin voters 3",
 	})
-	OneVoterOfTwo = OneVoter.or(OneVoter.Text, "add a third host that may vote, and run raftlock admin voters 3")
+	OneVoterOfTwo = OneVoter.orCure("add a third host that may vote, and run raftlock admin voters 3")
 	SlowFailover  = row(Row{
 		Code: "slow_failover", Severity: Outlook, Manual: "docs/ttl.md",
 		Text: "{agents}: with --heartbeat-interval {interval}, a failover can take {failover}, which puts locks with the default TTL of {ttl} at risk",
-		Cure: "lower it to {limit} or less, or use TTLs of at least {safe TTL}",
+		Cure: "lower it to {limit} or less, or use TTLs of at least {safe_ttl}",
 	})
 	SlowElection = SlowFailover.or(
 		"{agents}: with --election-timeout {timeout}, a failover with a second election can take longer than that, which puts locks with the default TTL of {ttl} at risk",
@@ -385,7 +402,7 @@ var (
 	PreferredWaitsLonger = PreferredWaits.or("a voter with --prefer-leader takes over when it has been healthy and reachable for {minutes} minutes, "+
 		"because it did not lead for long the last time", "")
 	PreferredFailed = PreferredWaits.or("a voter with --prefer-leader does not lead, because a hand-over has failed", "run raftlock admin transfer-leader {name}")
-	PreferredUnfit  = PreferredWaits.or(PreferredFailed.Text+", and {agent} does not count: {reason}", "")
+	PreferredUnfit  = PreferredWaits.or("a voter with --prefer-leader does not lead, because a hand-over has failed, and {agent} does not count: {reason}", "")
 	KeptLocks       = row(Row{
 		Code: "kept_locks", Severity: Outlook, Manual: "docs/repair.md#a-disk-is-nearly-full",
 		Text: "kept locks take {size} of the room for {room}; {user} has the largest share, with {count} locks",
@@ -474,7 +491,7 @@ var (
 	})
 	TenantsSuspect = row(Row{
 		Code: "tenants_suspect", Severity: Outlook, Manual: tenantsRepair,
-		Text: "{a line of the tenants file, and why it is probably a mistake}",
+		Text: "possible mistake in the tenants file: {remark}",
 	})
 )
 
@@ -491,17 +508,17 @@ var (
 		Code: "key_missing", Severity: Outlook, Manual: "docs/security.md#rotate-the-cluster-key",
 		Text: "{key} is missing on {agents}", Cure: "copy the key file there",
 	})
-	KeyFileMissing = KeyMissing.or(KeyMissing.Text, "copy the key file there, and start the agent with --key-file")
+	KeyFileMissing = KeyMissing.orCure("copy the key file there, and start the agent with --key-file")
 	PlaintextEnds  = row(Row{
 		Code: "plaintext_can_end", Severity: Outlook, Manual: "docs/security.md#from-plaintext-to-a-key",
-		Text: "{who has} {key}: plaintext can be ended with --require-key",
+		Text: "{who} {key}: plaintext can be ended with --require-key",
 	})
-	PlaintextEndsLater = PlaintextEnds.or(PlaintextEnds.Text, "first copy the key file to {agents}, which does not answer")
+	PlaintextEndsLater = PlaintextEnds.orCure("first copy the key file to {agents}, which does not answer")
 	OldKey             = row(Row{ // gossip forgets an agent that has stopped cleanly, so no list has every stopped host
 		Code: "old_key", Severity: Outlook, Manual: "docs/security.md#3-remove-the-old-key",
-		Text: "{who has} {key}, which stopped hosts need too: the line of {old keys} can be taken out",
+		Text: "{who} {key}, which stopped hosts need too: the line of {old_keys} can be taken out",
 	})
-	OldKeyLater = OldKey.or(OldKey.Text, PlaintextEndsLater.Cure)
+	OldKeyLater = OldKey.orCure(PlaintextEndsLater.Cure)
 )
 
 // What raftlock status derives from the list of agents. It is hidden by a finding that knows more.
@@ -522,10 +539,10 @@ var (
 		Text: "voters are missing",
 		Cure: "start the missing voters; for a dead host see docs/hosts.md#remove-a-dead-host, or docs/dead-node.md in Kubernetes",
 	})
-	VotersRun     = StartVoters.or(StartVoters.Text, "if they already run, see {manual}")
+	VotersRun     = StartVoters.orCure("if they already run, see {manual}")
 	StartMajority = StartVoters.or("this agent reaches too few voters",
 		"if voters are down, start them with their disks: see docs/alerts.md#raftlocknoleader, or docs/dead-node.md in Kubernetes")
-	MajorityRuns = StartVoters.or(StartMajority.Text, "if they run, see what raftlock status says on their hosts")
+	MajorityRuns = StartMajority.orCure("if they run, see what raftlock status says on their hosts")
 	ReplaceHost  = row(Row{
 		Code: "too_few_voters", Severity: Advice, Manual: "docs/hosts.md",
 		Text: "there are fewer voters than wanted",
@@ -539,8 +556,8 @@ var (
 	})
 	DisksMayBeAway = MajorityMayBeLost.or("this agent reaches other agents, but no member",
 		"no agent that answers has the locks: the voters may still run behind a network fault, or without their disks mounted")
-	DisksMayBeLost = MajorityMayBeLost.or(DisksMayBeAway.Text,
-		"only if all those disks are gone for good, restore a backup, or run raftlock admin recover --empty --above TOKEN: "+
+	DisksMayBeLost = DisksMayBeAway.orCure(
+		"only if all those disks are gone for good, restore a backup, or run raftlock admin recover --empty --above TOKEN: " +
 			"see docs/recover.md#every-disk-is-lost")
 	Outsiders = row(Row{
 		Code: "outsiders", Severity: Advice, Manual: "docs/recover.md#2-bring-in-the-hosts-that-missed-it",
@@ -552,3 +569,37 @@ var (
 		Cure: "for a cluster of several hosts, set bind and join, and start it again",
 	})
 )
+
+// The words of health.Summary. The codes are its conditions, and come last because a finding may have the same.
+var (
+	NotInCluster    = condition("no_cluster", "this agent belongs to no cluster yet")
+	AlsoDegraded    = condition("problem", "also degraded: {summary}")
+	NoQuorum        = condition("no_quorum", "no quorum is reachable from this host")
+	NoQuorumNamed   = NoQuorum.or("no quorum is reachable from this host (missing: {agents})", "")
+	HoldsStayValid  = NoQuorum.or("holds stay valid to their deadlines", "")
+	OneDiskLost     = NoQuorum.or("{agent} has lost its disk", "")
+	DisksLost       = NoQuorum.or("{agents} have lost their disks", "")
+	NoLeader        = condition("no_leader", "no leader is reachable from this host")
+	NoLeaderNamed   = NoLeader.or("no leader is reachable from this host (missing: {agents})", "")
+	Draining        = condition("draining", "this agent is being drained; raftlock admin drain --cancel ends that")
+	Full            = condition("full", "too few voters have disk space, so new locks are refused")
+	FullNamed       = Full.or("too few voters have disk space (short of space: {agents}), so new locks are refused", "")
+	FullOrMissing   = Full.or("too few voters have disk space (short of space: {agents}; missing: {missing}), so new locks are refused", "")
+	FullEverywhere  = Full.or("the voters' disks are full, so new locks are refused", "")
+	FullOrRefusing  = Full.or("too few voters can store new locks: their disks are full, or refuse writes", "")
+	DisksRefuse     = Full.or("too few voters can store new locks: {faults}", "")
+	FreeSpace       = Full.or("free disk space", "")
+	ReleaseLocks    = Full.or("release locks, or free disk space", "")
+	StopNoOther     = condition("starting", "stop no other host")
+	CatchingUp      = condition("catching_up", "this voter catches up, and lacks {entries} of the log's entries")
+	VotersMissing   = condition("voter_missing", "{count} of {voters} voters missing: {agents}")
+	TooFewVoters    = condition("too_few_voters", "only {count} of {voters} voters")
+	SlowVoters      = condition("slow_voter", "slow disk or CPU on {agents}")
+	LowOnSpace      = condition("low_on_space", "little disk space on {agents}")
+	VotersUncounted = condition("not_counted", "{count} of {voters} voters not counted: {agents}")
+	TenantsFault    = condition("tenants_fault", "tenants: {fault}")
+)
+
+func condition(code, text string) *Row {
+	return row(Row{Code: code, Severity: Condition, Text: text, Manual: "docs/status.md"})
+}

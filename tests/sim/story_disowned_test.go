@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
-	"github.com/raftlock/raftlock/api/health"
+	"github.com/raftlock/raftlock/internal/finding/report"
 )
 
 // nextToken takes a new lock through this member, and returns its token.
@@ -56,7 +56,7 @@ func (c *Cluster) onlyFirstGrants(first, second *Member) {
 	if first.node() == nil || second.node() != nil {
 		c.Fatal("%s runs Raft: %t, and %s: %t; want only the first", first.Host.Name, first.node() != nil, second.Host.Name, second.node() != nil)
 	}
-	if says := health.Doing(second.Agent().Problems()); !strings.Contains(says, "raftlock admin disown") || !c.statusAt(second).Replaced {
+	if says := report.Doing(second.Agent().Problems()); !strings.Contains(says, "raftlock admin disown") || !c.statusAt(second).Replaced {
 		c.Fatal("%s says %q, want the ways out", second.Host.Name, says)
 	}
 	c.nextToken(first)

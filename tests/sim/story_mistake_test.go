@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
-	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/finding/report"
 )
 
 // recoverByMistake cuts a voter off, and makes a new cluster from its state. undo ends the cut.
@@ -41,8 +41,8 @@ func TestStoryRecoveryThatWasAMistake(t *testing.T) {
 		fresh.Host.Disk.Wipe()
 		fresh.Host.Restart()
 		time.Sleep(time.Minute)
-		if a := fresh.Agent(); a.ClusterID() != "" || !strings.Contains(health.Doing(a.Problems()), "more than one cluster") {
-			c.Fatal("the new host joins %q; it says %q", a.ClusterID(), health.Doing(a.Problems()))
+		if a := fresh.Agent(); a.ClusterID() != "" || !strings.Contains(report.Doing(a.Problems()), "more than one cluster") {
+			c.Fatal("the new host joins %q; it says %q", a.ClusterID(), report.Doing(a.Problems()))
 		}
 
 		cut.Host.PowerOff()
@@ -71,8 +71,8 @@ func TestStoryNewHostBesideAWaitingVoter(t *testing.T) {
 		back.Host.Restart()
 		fresh.Host.Restart()
 		c.Wait(time.Minute, "new host that has joined", func() bool { return fresh.Agent().ClusterID() == result.ClusterID })
-		if !strings.Contains(health.Doing(back.Agent().Problems()), "raftlock admin follow") {
-			c.Fatal("%s says %q", back.Host.Name, health.Doing(back.Agent().Problems()))
+		if !strings.Contains(report.Doing(back.Agent().Problems()), "raftlock admin follow") {
+			c.Fatal("%s says %q", back.Host.Name, report.Doing(back.Agent().Problems()))
 		}
 	})
 }

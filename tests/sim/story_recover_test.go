@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
-	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/finding/report"
 )
 
 // ttlOfRecovery is long enough for a holder to outlive the loss of its cluster.
@@ -55,7 +55,7 @@ func TestStoryRecover(t *testing.T) {
 				c.Fatal("%s follows into %q: %v", m.Host.Name, followed, err)
 			}
 			c.Wait(time.Minute, m.Host.Name+" that belongs to the new cluster", func() bool {
-				return m.Agent().ClusterID() == followed && health.Doing(m.Agent().Problems()) == ""
+				return m.Agent().ClusterID() == followed && report.Doing(m.Agent().Problems()) == ""
 			})
 		}
 		c.waitVoters(5, 2*time.Minute)
@@ -140,7 +140,7 @@ func TestStoryRecoveryWaitsForTheLastLease(t *testing.T) {
 			c.Fatal("the holder has lost its lock already, so this story shows nothing")
 		}
 		doing := make(chan string, 1)
-		time.AfterFunc(5*time.Second, func() { doing <- health.Doing(left.Agent().Problems()) })
+		time.AfterFunc(5*time.Second, func() { doing <- report.Doing(left.Agent().Problems()) })
 		_, err := left.Agent().Recovery().Recover(context.Background(), recovery.Options{})
 		c.must("recover", err)
 		if says := <-doing; !strings.Contains(says, "waits until the last lease") {
@@ -267,11 +267,11 @@ func TestStoryRecoverWithoutAnyDisk(t *testing.T) {
 		c.Wait(time.Minute, "new host that has joined", func() bool {
 			return fresh.Agent().ClusterID() == result.ClusterID && fresh.Agent().Reach() == api.Reason_REASON_OK
 		})
-		c.Wait(time.Minute, "old host that says what to do", func() bool { return strings.Contains(health.Doing(late.Agent().Problems()), "raftlock admin follow") })
+		c.Wait(time.Minute, "old host that says what to do", func() bool { return strings.Contains(report.Doing(late.Agent().Problems()), "raftlock admin follow") })
 		_, err = late.Agent().Recovery().Follow(context.Background(), "")
 		c.must("follow", err)
 		c.Wait(time.Minute, "old host that has joined", func() bool {
-			return late.Agent().ClusterID() == result.ClusterID && health.Doing(late.Agent().Problems()) == ""
+			return late.Agent().ClusterID() == result.ClusterID && report.Doing(late.Agent().Problems()) == ""
 		})
 		if after := c.lock(c.open(late, "after", time.Minute), "x").Token; after <= before {
 			c.Fatal("token %d after %d", after, before)

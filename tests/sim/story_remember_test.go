@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
-	"github.com/raftlock/raftlock/api/health"
+	"github.com/raftlock/raftlock/internal/finding/report"
 )
 
 // loseJoinTargets makes --join useless, and gives the agents time to remember each other.
@@ -45,7 +45,7 @@ func TestStoryRecoverWithoutJoinTargets(t *testing.T) {
 		c.served(result.ClusterID, left, follower)
 
 		late.Host.Restart()
-		c.Wait(time.Minute, "late host that says what to do", func() bool { return strings.Contains(health.Doing(late.Agent().Problems()), "raftlock admin follow") })
+		c.Wait(time.Minute, "late host that says what to do", func() bool { return strings.Contains(report.Doing(late.Agent().Problems()), "raftlock admin follow") })
 		_, err = late.Agent().Recovery().Follow(context.Background(), "")
 		c.must("follow", err)
 		c.served(result.ClusterID, late)
@@ -61,14 +61,14 @@ func TestStoryAgentSeesNobody(t *testing.T) {
 		c.loseJoinTargets()
 		undo := c.W.Net.Isolate(m.Host)
 		m.Host.Restart()
-		c.Wait(time.Minute, "agent that says that it sees nobody", func() bool { return strings.HasPrefix(health.Doing(m.Agent().Problems()), "sees no other agent") })
+		c.Wait(time.Minute, "agent that says that it sees nobody", func() bool { return strings.HasPrefix(report.Doing(m.Agent().Problems()), "sees no other agent") })
 		_, err := m.Agent().Recovery().Look(context.Background(), recovery.Options{})
-		if _, ok := errors.AsType[recovery.Refusal](err); !ok || strings.Contains(err.Error()+health.Doing(m.Agent().Problems()), "admin recover") {
-			c.Fatal("a recovery is answered with %q, and the status is %q", err, health.Doing(m.Agent().Problems()))
+		if _, ok := errors.AsType[recovery.Refusal](err); !ok || strings.Contains(err.Error()+report.Doing(m.Agent().Problems()), "admin recover") {
+			c.Fatal("a recovery is answered with %q, and the status is %q", err, report.Doing(m.Agent().Problems()))
 		}
 		undo()
 		c.served(id, m)
-		if doing := health.Doing(m.Agent().Problems()); doing != "" {
+		if doing := report.Doing(m.Agent().Problems()); doing != "" {
 			c.Fatal("it still says %q", doing)
 		}
 	})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
 	"github.com/raftlock/raftlock/api/health"
+	"github.com/raftlock/raftlock/internal/finding/report"
 )
 
 // recoverAt makes a new cluster from a member's state, and returns its id.
@@ -243,7 +244,7 @@ func TestStoryWaitingVoterIsNoRival(t *testing.T) {
 		c.recoverAt(left)
 		c.otherThan(left).Host.Restart()
 		time.Sleep(10 * time.Second)
-		if asked, says := c.surveysIn(time.Minute)[left.Host.Name], health.Doing(left.Agent().Problems()); asked > 0 || says != "" {
+		if asked, says := c.surveysIn(time.Minute)[left.Host.Name], report.Doing(left.Agent().Problems()); asked > 0 || says != "" {
 			c.Fatal("the new leader asks %d questions, and says %q; want none, and nothing", asked, says)
 		}
 	}, threeVoters)

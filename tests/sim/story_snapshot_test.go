@@ -11,9 +11,9 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
 	"github.com/raftlock/raftlock/agent/local/service"
-	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/internal/finding/report"
 )
 
 // backup is the stream of a SaveSnapshot.
@@ -181,7 +181,7 @@ func TestStoryRestoreThatIsCutOff(t *testing.T) {
 		}
 		at.Host.Disk.Full(false)
 		c.Wait(time.Minute, "host that says what to do", func() bool {
-			return at.Agent().ClusterID() == old && strings.Contains(health.Doing(at.Agent().Problems()), "run the command again")
+			return at.Agent().ClusterID() == old && strings.Contains(report.Doing(at.Agent().Problems()), "run the command again")
 		})
 		time.Sleep(time.Minute)
 		if l := c.Leader(); l != nil {

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/finding/report"
 )
 
 // soleVoterStory runs f on a cluster with one voter, two standbys and two forwarders.
@@ -44,7 +44,7 @@ func TestStorySoleVoterAwaitsItsStandby(t *testing.T) {
 				c.Fatal("the old voter runs Raft")
 			}
 			if i == 120 {
-				says := health.Doing(voter.Agent().Problems())
+				says := report.Doing(voter.Agent().Problems())
 				if !strings.Contains(says, "for the standby "+left.Host.Name) || strings.Contains(says, lost[2].Host.Name) {
 					c.Fatal("the voter says %q, want the standby that has not answered", says)
 				}

@@ -4,12 +4,13 @@ import (
 	"go/ast"
 	"go/token"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/raftlock/raftlock/internal/finding"
 )
 
-// The compiler cannot count the values of a finding, and does not notice a row that nobody reports.
+// The compiler does not know the names in a row's text, and does not notice a row that nobody reports.
 func TestFindingsGetTheirValues(t *testing.T) {
 	rows := rowsOfFindings(t)
 	used := map[string]bool{}
@@ -22,11 +23,15 @@ func TestFindingsGetTheirValues(t *testing.T) {
 			if !ok {
 				return true
 			}
-			if method, ok := call.Fun.(*ast.SelectorExpr); ok && rows[nameOfRow(method.X)] != nil {
-				name := nameOfRow(method.X)
-				want := rows[name].Names()
-				if method.Sel.Name == "New" && len(call.Args) != len(want) || method.Sel.Name == "Each" && len(want) != 1 {
-					t.Errorf("%s: finding.%s needs the values %q", f.path, name, want)
+			if method, ok := call.Fun.(*ast.SelectorExpr); ok && method.Sel.Name == "New" && rows[nameOfRow(method.X)] != nil {
+				row, given := rows[nameOfRow(method.X)], finding.Values{}
+				if values, ok := call.Args[0].(*ast.CompositeLit); ok {
+					for _, pair := range values.Elts {
+						given[strings.Trim(pair.(*ast.KeyValueExpr).Key.(*ast.BasicLit).Value, `"`)] = ""
+					}
+				}
+				if text := finding.Sentence(row.New(given)); strings.Contains(text, "{") {
+					t.Errorf("%s: a value is missing in %q", f.path, text)
 				}
 			}
 			return true

@@ -18,6 +18,7 @@ import (
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/internal/finding"
+	"github.com/raftlock/raftlock/internal/finding/report"
 )
 
 var heldLock = &api.PlainLock{
@@ -182,7 +183,7 @@ func TestOtherPaths(t *testing.T) {
 	mustJSON(t, ask(c, http.MethodGet, "/startupz", "", nil), `{"status":"started"}`)
 	own := c.OwnStatus()
 	c.OwnStatus = func() *api.StatusResponse { return own }
-	own.Starting = "waiting"
+	report.Add(own, finding.AwaitsLeader.Worded("waiting"))
 	if w := ask(c, http.MethodGet, "/readyz", "", nil); w.Code != http.StatusServiceUnavailable || strings.TrimSpace(w.Body.String()) != `{"status":"starting","detail":"waiting"}` {
 		t.Errorf("an agent that starts: %d %s", w.Code, w.Body)
 	}
@@ -195,8 +196,8 @@ func TestOtherPaths(t *testing.T) {
 	if w.Code != http.StatusServiceUnavailable || strings.TrimSpace(w.Body.String()) != `{"status":"catching up","behind":4711}` {
 		t.Errorf("a voter that catches up: %d %s", w.Code, w.Body)
 	}
-	own.Draining, own.Starting = false, "no direct path to the leader n1 at n1:7950"
-	own.Findings = finding.List{{Code: finding.Detour.Code}}
+	own.Draining, own.Findings = false, nil
+	report.Add(own, finding.Detour.New(finding.Values{"leader": "n1", "address": "n1:7950"}))
 	onDetour := `{"status":"not ready","reason":"NO_LEADER","detail":"no direct path to the leader n1 at n1:7950"}`
 	if w := ask(c, http.MethodGet, "/readyz", "", nil); w.Code != http.StatusServiceUnavailable || strings.TrimSpace(w.Body.String()) != onDetour {
 		t.Errorf("a voter on a detour: %d %s", w.Code, w.Body)
@@ -227,7 +228,7 @@ func TestOtherPaths(t *testing.T) {
 
 func TestFindingsOverTCPNameNoLockOrUser(t *testing.T) {
 	c := config(&fake{answer: &api.StatusResponse{Findings: finding.List{
-		finding.TenantsLeftovers.New("shop", 1, "bank/secret"), finding.DiskHangs.New("n1"), finding.KeptLocks.New("1 MiB", "2 MiB", "uid:7", 3),
+		finding.TenantsLeftovers.New(finding.Values{"tenant": "shop", "count": 1, "lock": "bank/secret"}), finding.DiskHangs.New(finding.Values{"agent": "n1"}), finding.KeptLocks.New(finding.Values{"size": "1 MiB", "room": "2 MiB", "user": "uid:7", "count": 3}),
 	}}})
 	for _, c.TCP = range []bool{true, false} {
 		body := ask(c, http.MethodGet, "http://localhost/cluster/info", "", nil).Body.String()

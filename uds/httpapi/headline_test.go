@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // agents returns living voters, followed by dead ones.
@@ -35,13 +36,13 @@ func TestHeadline(t *testing.T) {
 			Degraded, "1 of 3 voters not counted: c.", "If one more voter fails, nobody gets a lock."},
 		{"too few", &api.StatusResponse{QuorumSize: 2, VotersWanted: 5, Nodes: agents(3, 0)}, Degraded, "Only 3 of 5 voters.", "One more voter may fail."},
 		{"catching up", &api.StatusResponse{QuorumSize: 2, Behind: 9, Nodes: agents(3, 0)}, Degraded, "This voter catches up, and lacks 9 of the log's entries.", "Locks work."},
-		{"starting", &api.StatusResponse{QuorumSize: 2, Starting: "waiting for c", Nodes: agents(3, 0)}, Degraded, "Waiting for c; stop no other host.", "Locks work. raftlock"},
-		{"on a detour", &api.StatusResponse{QuorumSize: 2, Starting: "no direct path to the leader a at a:1", Behind: 9, Nodes: agents(2, 1)},
+		{"starting", &api.StatusResponse{QuorumSize: 2, Findings: finding.List{finding.AwaitsLeader.Worded("waiting for c")}, Nodes: agents(3, 0)}, Degraded, "Waiting for c; stop no other host.", "Locks work. raftlock"},
+		{"on a detour", &api.StatusResponse{QuorumSize: 2, Findings: finding.List{finding.AwaitsLeader.Worded("no direct path to the leader a at a:1")}, Behind: 9, Nodes: agents(2, 1)},
 			Degraded, "No direct path to the leader a at a:1; stop no other host.", "Locks work. raftlock"},
 		{"full", &api.StatusResponse{QuorumSize: 2, StateBytes: 5, StateMaxBytes: new(uint64(5)), Nodes: agents(3, 0)}, Down, down, "release locks"},
 		{"no room at all", &api.StatusResponse{QuorumSize: 2, StateBytes: 5, StateMaxBytes: new(uint64(0)), Nodes: agents(3, 0)}, Down, down, "their disks are full, or refuse writes"},
-		{"a problem", &api.StatusResponse{Doing: "a restart would fail"}, Degraded, "This agent needs repair.", "A restart would fail."},
-		{"not ready, no leader", &api.StatusResponse{Doing: "waiting for more agents"}, Down, down, "Waiting for more agents."},
+		{"a problem", &api.StatusResponse{Findings: finding.List{finding.DataDeleted.Worded("the data is gone")}}, Degraded, "This agent needs repair.", "The data is gone."},
+		{"not ready, no leader", &api.StatusResponse{Findings: finding.List{finding.DataDeleted.Worded("waiting for more agents")}}, Down, down, "Waiting for more agents."},
 		{"drained", &api.StatusResponse{QuorumSize: 2, Draining: true, Nodes: agents(3, 0)}, Down, down, "This agent is being drained"},
 		// Both can also mean that only this host is cut off.
 		{"an election", &api.StatusResponse{Reach: api.Reason_REASON_NO_LEADER, Nodes: agents(5, 0)}, Down, down, "No leader is reachable from this host."},

@@ -134,9 +134,9 @@ func (g *Guard) leftoverProblems() (problems []*tenants.Problem) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(found.holds)) {
 		holds := found.holds[name]
-		f := finding.TenantsLeftovers.New(name, holds.count, tenants.Quote(holds.example))
+		f := finding.TenantsLeftovers.New(finding.Values{"tenant": name, "count": holds.count, "lock": tenants.Quote(holds.example)})
 		if holds.removed {
-			f = finding.TenantsRemoved.New(name, holds.count, tenants.Quote(holds.example))
+			f = finding.TenantsRemoved.New(finding.Values{"tenant": name, "count": holds.count, "lock": tenants.Quote(holds.example)})
 		}
 		problems = append(problems, tenants.NewProblem(f))
 	}

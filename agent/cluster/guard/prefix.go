@@ -86,10 +86,10 @@ func (g *Guard) prefixProblem(t *tenants.Tenant) *tenants.Problem {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if p := g.prefixes[t.Name]; p.binds(t, hasLocks, g.cfg.Clock()) && p.prefix != t.Prefixes[0] {
-		return tenants.NewProblem(finding.TenantsPrefix.New(t.Name, tenants.Quote(p.prefix), tenants.Quote(t.Prefixes[0])))
+		return tenants.NewProblem(finding.TenantsPrefix.New(finding.Values{"tenant": t.Name, "prefix": tenants.Quote(p.prefix), "first": tenants.Quote(t.Prefixes[0])}))
 	}
 	if s := g.firstSidecar(t.Name, func(s *Sidecar) bool { return s.prefix != nil && s.prefix.prefix != t.Prefixes[0] }); s != nil {
-		return tenants.NewProblem(finding.TenantsSidecarPrefix.New(fmt.Sprintf("%.100s", s.agent), tenants.Quote(s.prefix.prefix), tenants.Quote(t.Prefixes[0])))
+		return tenants.NewProblem(finding.TenantsSidecarPrefix.New(finding.Values{"sidecar": fmt.Sprintf("%.100s", s.agent), "prefix": tenants.Quote(s.prefix.prefix), "first": tenants.Quote(t.Prefixes[0])}))
 	}
 	return nil
 }

@@ -34,5 +34,5 @@ func (g *Guard) WithoutPin(pin string) *tenants.Problem {
 	if len(names) == 0 {
 		return nil
 	}
-	return tenants.NewProblem(finding.TenantsPins.New(fmt.Sprintf("%.200s", strings.Join(names, ", "))))
+	return tenants.NewProblem(finding.TenantsPins.New(finding.Values{"tenants": fmt.Sprintf("%.200s", strings.Join(names, ", "))}))
 }

@@ -39,7 +39,7 @@ func (l *Leader) KeptOutlook() *finding.Finding {
 	if top.User == "" || stateMax == 0 || all < stateMax/4 { // without any room, the disks are to blame
 		return nil
 	}
-	return finding.KeptLocks.New(typed.Size(all), typed.Size(stateMax), top.User, top.Locks)
+	return finding.KeptLocks.New(finding.Values{"size": typed.Size(all), "room": typed.Size(stateMax), "user": top.User, "count": top.Locks})
 }
 
 // admitAddition refuses a command that would add to a full state. For all others it returns nil.

@@ -35,5 +35,5 @@ func (s *Server) Problem() *tenants.Problem {
 	if last == nil || time.Since(last.at) > strandedFor {
 		return nil
 	}
-	return tenants.NewProblem(finding.TenantsCluster.New(last.tenant, tenants.Quote(last.cluster)))
+	return tenants.NewProblem(finding.TenantsCluster.New(finding.Values{"tenant": last.tenant, "cluster": tenants.Quote(last.cluster)}))
 }

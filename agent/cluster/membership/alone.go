@@ -25,7 +25,7 @@ func (b *Bootstrap) awaitsSilentTargets(v snapshot, now time.Time) bool {
 	silent, left := b.cfg.SilentTargets(), b.began.Add(silenceMax).Sub(now)
 	switch {
 	case len(silent) > 0 && left > 0:
-		b.setDoing(finding.NoClusterAlone.New(silenceMax.Seconds()).Text, finding.FirstOf(silent))
+		b.setDoing(finding.NoClusterAlone.New(finding.Values{"seconds": silenceMax.Seconds(), "target": finding.FirstOf(silent)}))
 		b.unanswered = true
 		return true
 	case v.untried:
@@ -46,8 +46,8 @@ func (c Config) ExpectWarning(voters int) *finding.Finding {
 	case c.Forwarder || c.Expect >= want:
 		return nil
 	case c.JoinOnly:
-		return finding.LowExpectJoinOnly.New(c.Expect, voters, want)
+		return finding.LowExpectJoinOnly.New(finding.Values{"expect": c.Expect, "voters": voters, "wanted": want})
 	default:
-		return finding.LowExpect.New(c.Expect, voters, want)
+		return finding.LowExpect.New(finding.Values{"expect": c.Expect, "voters": voters, "wanted": want})
 	}
 }

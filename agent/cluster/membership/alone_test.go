@@ -88,7 +88,7 @@ func TestFirstStartWaitsOnlyAloneAndForSilence(t *testing.T) {
 				time.Sleep(c.earliest / 2)
 				if c.earliest > 0 {
 					s := w.boot("n1").Status()
-					w.must(strings.Contains(s.Doing, "waiting up to 60 s") && strings.Join(s.Of, " ") == "at-absent", "n1 says why it waits")
+					w.must(s.Doing.Values["seconds"] == "60" && s.Doing.Values["target"] == "at-absent", "n1 says why it waits")
 				}
 				time.Sleep(c.earliest / 2)
 				w.must(w.kind("n1") == 0, "n1 still waits")

@@ -67,9 +67,9 @@ func (b *Bootstrap) promiseLocked(q *linkpb.Promise, v snapshot) *linkpb.Foundin
 		}
 		return a
 	}
-	if other := b.otherSettings(v); q.GetOrdered() && other != "" {
+	if other := b.otherSettings(v); q.GetOrdered() && other != nil {
 		a := b.refuseLocked()
-		a.Reason = other
+		a.Reason = other.Text
 		return a
 	}
 	if b.rec.promisedTo(l.ClusterID) {

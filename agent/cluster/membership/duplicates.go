@@ -102,7 +102,7 @@ func (d *Duplicates) Problem() *finding.Finding {
 	case time.Since(seen) <= duplicateAge:
 		return d.advice(address)
 	case original != "":
-		return finding.DuplicateOutdated.New(original)
+		return finding.DuplicateOutdated.New(finding.Values{"address": original})
 	}
 	return nil
 }
@@ -116,11 +116,11 @@ func (d *Duplicates) advice(address string) *finding.Finding {
 	d.mu.Unlock()
 	switch {
 	case this && !other:
-		return finding.DuplicateThere.New(address)
+		return finding.DuplicateThere.New(finding.Values{"address": address})
 	case other && !this:
-		return finding.DuplicateHere.New(address)
+		return finding.DuplicateHere.New(finding.Values{"address": address})
 	}
-	return finding.Duplicate.New(address)
+	return finding.Duplicate.New(finding.Values{"address": address})
 }
 
 // noteRole records what the duplicate has answered about its Raft server.

@@ -17,7 +17,7 @@ import (
 // recovered cluster (package agent/cluster/recovery) may have replaced it, and not show in gossip
 // yet.
 func (b *Bootstrap) joinExisting(ctx context.Context, clusterID string, v snapshot) {
-	b.setDoing(finding.NoClusterFound.Text, clusterID, "on", finding.FirstOf(names(v.membersOf(clusterID))))
+	b.setDoing(finding.NoClusterFound.New(finding.Values{"cluster": clusterID, "agents": finding.FirstOf(names(v.membersOf(clusterID)))}))
 	if time.Since(b.began) < b.cfg.Still && !b.hasLeader(ctx, clusterID, v) {
 		return
 	}
@@ -59,7 +59,7 @@ func (b *Bootstrap) clusterExists(ctx context.Context, clusterID string, v snaps
 // that this agent has agreed to, because the founder's notice may be lost. If the founder
 // does not answer, awaitFounder asks the agents that publish the new cluster's id.
 func (b *Bootstrap) awaitFounder(ctx context.Context, l *list, v snapshot) time.Duration {
-	b.setDoing(finding.NoClusterPromised.Text, l.Founder)
+	b.setDoing(finding.NoClusterPromised.New(finding.Values{"founder": l.Founder, "cluster": l.ClusterID}))
 	pause := roundPause + b.jitter(roundPause)
 	founder := l.byName(l.Founder)
 	if founder == nil {

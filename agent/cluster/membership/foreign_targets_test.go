@@ -116,9 +116,9 @@ func TestForeignTargetStopsAFirstStart(t *testing.T) {
 		w.must(w.counted("stood") == 0, "nobody makes a list")
 		for name, foreignTarget := range map[string]string{"n1": "at-n4: it has another key", "n4": "at-n1: it has another key (and 2 more)"} {
 			s := w.boot(name).Status()
-			w.must(strings.Contains(s.Doing, "a join target does not belong to it") && strings.Join(s.Of, " ") == foreignTarget, name+" names the foreign target")
+			w.must(strings.HasSuffix(s.Doing.Text, "a join target does not belong to it: "+foreignTarget), name+" names the foreign target")
 		}
-		w.must(log.count(`msg="not starting a cluster, because a join target does not belong to it:" host=n1`) >= 20, "n1 logs it")
+		w.must(log.count(`msg="not starting a cluster, because a join target does not belong to it: at-n4: it has another key" host=n1`) >= 20, "n1 logs it")
 		w.rekey("n4", "")
 		w.mustBeOne(w.settle(afterHeal))
 	})
@@ -136,7 +136,7 @@ func TestNoPromiseWithAForeignTarget(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		w.must(w.counted("stood") > 1, "n1 makes lists")
 		w.must(len(w.clusters()) == 0, "n2 does not promise")
-		w.must(log.count("n2: one of its join targets does not belong to this cluster: at-n4: it has another key") > 0, "n1 says why")
+		w.must(log.count("n2 has not agreed: one of its join targets does not belong to this cluster: at-n4: it has another key") > 0, "n1 says why")
 		w.rekey("n4", "")
 		w.mustBeOne(w.settle(afterHeal))
 	})

@@ -19,7 +19,7 @@ type attempt struct {
 	// off for a competing agent with a lower name, or zero if there is none.
 	giveUp, yield time.Time
 	// refusals says who did not agree in the last round, and why.
-	refusals []string
+	refusals finding.List
 }
 
 // findCluster is the step for an agent that has agreed to no bootstrap attempt. It joins
@@ -38,7 +38,7 @@ func (b *Bootstrap) findCluster(ctx context.Context, v snapshot) time.Duration {
 		}
 	default:
 		// With several clusters in view, join none. reportClusters logs the error.
-		b.setDoing(finding.NoClusterSeveral.Text, v.clusters...)
+		b.setDoing(finding.NoClusterSeveral.New(finding.Values{"clusters": strings.Join(v.clusters, " ")}))
 	}
 	return roundPause
 }
@@ -50,25 +50,24 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 		return b.awaitCluster(v)
 	}
 	if len(v.foreignTargets) > 0 {
-		b.setDoing(finding.NoClusterForeign.Text, finding.FirstOf(v.foreignTargets))
+		b.setDoing(finding.NoClusterForeign.New(finding.Values{"failure": finding.FirstOf(v.foreignTargets)}))
 		return warnInterval
 	}
 	now := time.Now()
 	p := b.chooseMembers(v, now)
-	if p.why != "" {
-		b.setDoing(p.why, p.of...)
-		b.setDetail(p.detail)
+	if p.why != nil {
+		b.setDoing(p.why, p.causes...)
 		return p.wait
 	}
 	if b.awaitsSilentTargets(v, now) {
 		return roundPause
 	}
 	if due := later(b.candidatesSince.Add(b.cfg.Still), b.notBefore); now.Before(due) {
-		b.setDoing(finding.NoClusterSettling.Text)
+		b.setDoing(finding.NoClusterSettling.New(nil))
 		return due.Sub(now)
 	}
 	if v.untried {
-		b.setDoing(finding.NoClusterTrying.Text)
+		b.setDoing(finding.NoClusterTrying.New(nil))
 		return roundPause
 	}
 	id, err := NewID(b.cfg.Rand)
@@ -87,7 +86,7 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 		return true
 	})
 	if made {
-		b.setDoing(finding.NoClusterAsking.Text, names(p.list)...)
+		b.setDoing(finding.NoClusterAsking.New(finding.Values{"agents": strings.Join(names(p.list), " ")}))
 		b.log.Info("bootstrap: asking the first voters to form a cluster", "list", id, "members", names(p.list))
 	}
 	return 0
@@ -95,11 +94,9 @@ func (b *Bootstrap) makeList(v snapshot) time.Duration {
 
 // choice is a list of first voters, or the reason why none can be chosen yet.
 type choice struct {
-	list []peer
-	why  string
-	// Status shows why, then detail, then the agents named in the field of.
-	detail string
-	of     []string
+	list   []peer
+	why    *finding.Finding
+	causes finding.List
 	wait   time.Duration
 }
 
@@ -109,32 +106,28 @@ func (b *Bootstrap) chooseMembers(v snapshot, now time.Time) choice {
 	// An agent that only ever joins must not blame the setting that says so, while its join targets are the cause.
 	findsNobody := b.cfg.Joins && !slices.ContainsFunc(v.members, func(m Member) bool { return !b.isSelf(m) })
 	if findsNobody && b.cfg.Forwarder {
-		return choice{why: finding.NoClusterToJoin.Text, wait: warnInterval}
+		return choice{why: finding.NoCluster.New(nil), wait: warnInterval}
 	}
 	if findsNobody && !b.allowed(b.cfg.Name) {
-		return choice{why: finding.NoClusterToJoin.Text, detail: " (--initial does not name this agent, so it starts none)", of: b.misnamed(v), wait: warnInterval}
+		return choice{why: finding.Because(finding.NoCluster.New(nil), finding.InitialLacks.New(nil)), causes: b.misnamed(v), wait: warnInterval}
 	}
 	if b.cfg.Forwarder {
-		why := finding.NoClusterForForwarder.Text
-		return b.withJoinOnlyHint(choice{why: why, wait: warnInterval}, v, now)
+		return b.withJoinOnlyHint(choice{why: finding.NoClusterForForwarder.New(nil), wait: warnInterval}, v, now)
 	}
 	if !b.allowed(b.cfg.Name) {
-		why := finding.NoClusterUnnamed.Text
-		detail := strings.Join(append([]string{""}, b.misnamed(v)...), " ")
-		return b.withJoinOnlyHint(choice{why: why, detail: detail, wait: warnInterval}, v, now)
+		return b.withJoinOnlyHint(choice{why: finding.NoClusterUnnamed.New(nil), causes: b.misnamed(v), wait: warnInterval}, v, now)
 	}
 	if len(v.candidates) < b.cfg.Expect {
-		detail := fmt.Sprintf(", found %d of %d voters:", len(v.candidates), b.cfg.Expect)
-		return choice{why: finding.NoClusterTooFew.Text, detail: detail, of: append(names(v.candidates), b.settingsHints(v)...), wait: warnInterval}
+		why := finding.NoClusterTooFew.New(finding.Values{"found": len(v.candidates), "voters": b.cfg.Expect, "agents": strings.Join(names(v.candidates), " ")})
+		return choice{why: why, causes: b.settingsHints(v), wait: warnInterval}
 	}
 	if v.ordered {
 		// Several first voters may have an order. If one of them could replace those that refuse, their lists might share no agent.
 		v.candidates = b.firstCandidates(v)
 	}
 	if lowest := v.candidates[0]; lowest.Name != b.cfg.Name && !(v.ordered && slices.Contains(v.candidates, b.self())) {
-		why := finding.NoClusterOtherFounds.Text
-		of := append([]string{lowest.Name}, b.settingsHints(v)...)
-		return b.withJoinOnlyHint(choice{why: why, of: of, wait: warnInterval}, v, now)
+		why := finding.NoClusterOtherFounds.New(finding.Values{"founder": lowest.Name})
+		return b.withJoinOnlyHint(choice{why: why, causes: b.settingsHints(v), wait: warnInterval}, v, now)
 	}
 	list, wait := make([]peer, 0, b.cfg.Expect), warnInterval
 	for _, p := range v.candidates {
@@ -147,11 +140,8 @@ func (b *Bootstrap) chooseMembers(v snapshot, now time.Time) choice {
 		}
 	}
 	if len(list) < b.cfg.Expect {
-		of := names(list)
-		for _, why := range b.attempt.refusals {
-			of = append(of, "("+why+")")
-		}
-		return choice{why: finding.NoClusterPausing.Text, of: of, wait: wait}
+		why := finding.NoClusterPausing.New(finding.Values{"agents": strings.Join(names(list), " ")})
+		return choice{why: why, causes: b.attempt.refusals, wait: wait}
 	}
 	return choice{list: list}
 }
@@ -171,7 +161,7 @@ func (b *Bootstrap) askForPromises(ctx context.Context, l *list, v snapshot) tim
 		return 0
 	}
 	if v.untried {
-		b.setDoing(finding.NoClusterTrying.Text)
+		b.setDoing(finding.NoClusterTrying.New(nil))
 		return roundPause
 	}
 	others := v.addressed(l.without(b.cfg.ServerID))
@@ -208,7 +198,7 @@ func (b *Bootstrap) reasonToAbandon(l *list, v snapshot) string {
 		return "this agent has --join-only, and no raftlock admin init is running"
 	case b.cfg.Forwarder, l.Founder != b.cfg.Name, self == nil, len(l.Members) != b.cfg.Expect:
 		return "the configuration changed"
-	case v.ordered && b.otherSettings(v) != "":
+	case v.ordered && b.otherSettings(v) != nil:
 		return "an agent has another --expect or --initial"
 	case v.ordered && !b.listsFirstCandidates(l, v):
 		return "raftlock admin init needs the agents with the lowest names as the first voters"
@@ -226,9 +216,9 @@ type promises struct {
 	yes int
 	// version is the highest cluster version that this agent and all that agreed can begin with.
 	version uint32
-	// without has the agents that did not agree, and why has their reasons as text.
+	// without has the agents that did not agree, and why has their reasons.
 	without []peer
-	why     []string
+	why     finding.List
 	// rival is a competing bootstrapping agent with a lower name, which a listed agent has
 	// agreed to.
 	rival string
@@ -245,11 +235,10 @@ func (b *Bootstrap) countPromises(replies []reply, ordered bool) promises {
 			continue
 		}
 		t.without = append(t.without, r.peer)
-		why := refusal(r)
+		t.why.Add(finding.FirstVoterWaits.New(finding.Values{"name": r.peer.Name, "reason": refusal(r)}))
 		if ordered {
-			why += adviceForOrder(r)
+			t.why.Add(adviceForOrder(r))
 		}
-		t.why = append(t.why, r.peer.Name+": "+why)
 		if r.err != nil {
 			continue
 		}
@@ -278,7 +267,7 @@ func refusal(r reply) string {
 // keepOrAbandon retries or abandons a bootstrap attempt after a round in which not all
 // agents agreed.
 func (b *Bootstrap) keepOrAbandon(ctx context.Context, l *list, v snapshot, t promises) time.Duration {
-	b.setDoing(finding.NoClusterNotAgreed.Text, t.why...)
+	b.setDoing(finding.NoClusterNotAgreed.New(nil), t.why...)
 	b.attempt.refusals = t.why
 	now := time.Now()
 	if b.hasRival(t.rival) && b.attempt.yield.IsZero() {
@@ -300,7 +289,7 @@ func (b *Bootstrap) keepOrAbandon(ctx context.Context, l *list, v snapshot, t pr
 		return 0
 	}
 	if b.warnings.Allow("incomplete") {
-		b.log.Warn("bootstrap: not all of the first voters have agreed yet", "list", l.ClusterID, "lacks", strings.Join(t.why, "; "))
+		b.log.Warn("bootstrap: not all of the first voters have agreed yet", "list", l.ClusterID, "lacks", finding.Sentence(t.why...))
 	}
 	wait := roundPause
 	if !b.attempt.yield.IsZero() {

@@ -1,11 +1,13 @@
 package membership
 
 import (
-	"fmt"
 	"hash/crc32"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // Checksum identifies a value of --initial, in any order. It is never 0, even for an empty list.
@@ -15,21 +17,21 @@ func Checksum(initial []string) uint32 {
 
 // Misnamed explains why an agent is not on the list of --initial although the operator
 // probably meant it. Example: the list has b1, and the agent is called b1.example.com.
-// The result is empty if the list is empty, if it has the agent's name, or if it has no
+// The result is nil if the list is empty, if it has the agent's name, or if it has no
 // similar name.
 //
 // Similar names never match: b1 could also mean b1.example.org, and if --initial matched
 // extra agents, they could form two clusters.
-func Misnamed(name string, initial []string) string {
+func Misnamed(name string, initial []string) *finding.Finding {
 	if slices.Contains(initial, name) {
-		return ""
+		return nil
 	}
 	for _, listed := range initial {
 		if alike(listed, name) {
-			return fmt.Sprintf("--initial names %q, and that agent's --name is %q: write the same name in both, on every agent", listed, name)
+			return finding.InitialMisnames.New(finding.Values{"listed": strconv.Quote(listed), "name": strconv.Quote(name)})
 		}
 	}
-	return ""
+	return nil
 }
 
 // alike reports whether two texts may be names of the same host. They may differ in
@@ -47,13 +49,12 @@ func plainHost(name string) string {
 	return strings.ToLower(strings.TrimSuffix(strings.TrimSpace(name), "."))
 }
 
-// misnamed returns the distinct results of Misnamed for this agent and all others in the
-// view.
-func (b *Bootstrap) misnamed(v snapshot) (why []string) {
+// misnamed returns the distinct results of Misnamed for this agent and all others in the view.
+func (b *Bootstrap) misnamed(v snapshot) (why finding.List) {
 	for _, m := range append([]Member{{Name: b.cfg.Name, Forwarder: b.cfg.Forwarder}}, v.members...) {
-		if text := Misnamed(m.Name, b.cfg.Initial); text != "" && !m.Forwarder && !slices.Contains(why, "("+text+")") {
-			why = append(why, "("+text+")")
+		if !m.Forwarder {
+			why.Add(Misnamed(m.Name, b.cfg.Initial))
 		}
 	}
-	return why
+	return why.Shown()
 }

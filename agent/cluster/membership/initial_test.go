@@ -25,7 +25,7 @@ func TestMisnamed(t *testing.T) {
 		{"10.0.0.1", "10.0.0.2", false},
 		{"b4", "b1", false}, // a fourth host, which is only a forwarder
 	} {
-		why := Misnamed(c.name, []string{"x", c.listed})
+		why := Misnamed(c.name, []string{"x", c.listed}).GetText()
 		if (why != "") != c.alike || c.alike && (!strings.Contains(why, `"`+c.name+`"`) || !strings.Contains(why, `"`+c.listed+`"`)) {
 			t.Errorf("%s, and --initial has %s: %q", c.name, c.listed, why)
 		}
@@ -44,13 +44,12 @@ func TestMisnamedAgentsAreToldOf(t *testing.T) {
 		}
 		w.gossips()
 		time.Sleep(time.Minute)
-		const why = `(--initial names "N1.example.com", and that agent's --name is "n1": write the same name in both, on every agent)`
+		const why = `; --initial names "N1.example.com", and that agent's --name is "n1": write the same name in both, on every agent`
 		for name, says := range map[string]string{
-			"n1": "waiting for a cluster: --initial does not name this agent " + why,
-			"n2": "waiting for more agents, found 2 of 3 voters: n2 n3 " + why,
+			"n1": "waiting for a cluster: --initial does not name this agent" + why,
+			"n2": "waiting for more agents, found 2 of 3 voters: n2 n3" + why,
 		} {
-			s := w.boot(name).Status()
-			if got := strings.Join(append([]string{s.Doing}, s.Of...), " "); got != says {
+			if got := w.says(name); got != says {
 				t.Errorf("%s says %q", name, got)
 			}
 			if log.count("host="+name) == 0 || log.count("hint=") == 0 {

@@ -9,23 +9,15 @@ import (
 // An emptied agent cannot tell a rebuild from its cluster's first start. With Config.JoinOnly it assumes a
 // rebuild, until an administrator says otherwise (Init).
 
-// joinOnlyAdvice ends the status of an agent that waits with Config.JoinOnly.
-const joinOnlyAdvice = "(it founds none by itself. Run raftlock admin init only at a first start, " +
-	"or if no agent of the cluster survives: see docs/recover.md#no-agent-survives)"
-
 // joinOnlyRefusal is why such an agent is not one of the first voters. The founder shows it after the agent's name.
 const joinOnlyRefusal = "it waits for raftlock admin init, since --join-only is set"
-
-// joinOnlyHint is for an agent that waits for others. Gossip does not show whether they have the setting.
-const joinOnlyHint = "(if this lasts, a first voter may have --join-only, with which it waits for raftlock admin init)"
 
 // awaitCluster is the step of an agent with Config.JoinOnly that sees no cluster.
 func (b *Bootstrap) awaitCluster(v snapshot) time.Duration {
 	if len(v.foreignTargets) > 0 {
-		b.setDoing(finding.NoClusterForeign.Text, finding.FirstOf(v.foreignTargets), joinOnlyAdvice)
+		b.setDoing(finding.NoClusterForeign.New(finding.Values{"failure": finding.FirstOf(v.foreignTargets)}), finding.FoundsNone.New(nil))
 	} else {
-		b.setDoing(finding.NoClusterToJoin.Text, b.settingsHints(v)...)
-		b.setDetail(" " + joinOnlyAdvice)
+		b.setDoing(finding.NoCluster.New(nil), append(b.settingsHints(v), finding.FoundsNone.New(nil))...)
 	}
 	return warnInterval
 }
@@ -38,7 +30,7 @@ func (b *Bootstrap) withJoinOnlyHint(c choice, v snapshot, now time.Time) choice
 	case left > 0:
 		c.wait = min(c.wait, left)
 	default:
-		c.of = append(c.of, joinOnlyHint)
+		c.causes.Add(finding.OtherJoinsOnly.New(nil)) // gossip does not show whether they have the setting
 	}
 	return c
 }

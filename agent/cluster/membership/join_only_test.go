@@ -18,8 +18,7 @@ func (w *world) setJoinOnly(is bool, names ...string) {
 }
 
 func (w *world) says(name string) string {
-	s := w.boot(name).Status()
-	return strings.Join(append([]string{s.Doing}, s.Of...), " ")
+	return finding.Sentence(w.boot(name).Status().Doing)
 }
 
 func (w *world) nobodyFounds(d time.Duration) {
@@ -110,7 +109,7 @@ func TestJoinOnlyStillNamesAForeignTarget(t *testing.T) {
 	cfg.JoinOnly = true
 	b := mustNew(t, cfg)
 	b.makeList(snapshot{foreignTargets: []string{"n9: another key"}})
-	if s := b.Status(); s.Doing != finding.NoClusterForeign.Text || !slices.Equal(s.Of, []string{"n9: another key", joinOnlyAdvice}) {
-		t.Errorf("got %q %q", s.Doing, s.Of)
+	if got := b.Status().Doing; got.Values["failure"] != "n9: another key" || !strings.Contains(got.Cure, finding.FoundsNone.Cure) {
+		t.Errorf("got %v", got)
 	}
 }

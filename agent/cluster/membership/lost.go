@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftlock/raftlock/agent/link/linkpb"
@@ -39,14 +40,14 @@ func (b *Bootstrap) earlierLost(ctx context.Context, clusterID string, v snapsho
 		case c == works:
 			v.clusters = []string{m.ClusterID, clusterID}
 			b.reportClusters(v, "")
-			b.setDoing(finding.NoClusterSeveral.Text, v.clusters...)
+			b.setDoing(finding.NoClusterSeveral.New(finding.Values{"clusters": strings.Join(v.clusters, " ")}))
 			return false
 		case c == unknown && !m.Dead:
 			unsure = append(unsure, m.Name)
 		}
 	}
 	if len(unsure) > 0 {
-		b.setDoing(finding.NoClusterRecovered.Text, unsure...)
+		b.setDoing(finding.NoClusterRecovered.New(finding.Values{"agents": strings.Join(unsure, " ")}))
 	}
 	return len(unsure) == 0
 }

@@ -11,34 +11,32 @@ import (
 )
 
 // settingsHints names the mistakes in --initial and --expect that gossip shows.
-func (b *Bootstrap) settingsHints(v snapshot) []string {
+func (b *Bootstrap) settingsHints(v snapshot) finding.List {
 	hints := b.misnamed(v)
-	if other := b.otherSettings(v); other != "" {
-		hints = append(hints, "("+other+")")
-	}
+	hints.Add(b.otherSettings(v))
 	return hints
 }
 
-// otherSettings names a fresh agent in view that may vote, and has another --expect or --initial, or returns "".
+// otherSettings names a fresh agent in view that may vote, and has another --expect or --initial, or returns nil.
 // That agent's list of first voters might share no agent with ours.
-func (b *Bootstrap) otherSettings(v snapshot) string {
-	if b.cfg.Forwarder {
-		return ""
-	}
-	var others []string
+func (b *Bootstrap) otherSettings(v snapshot) *finding.Finding {
+	var others []Member
 	initial := Checksum(b.cfg.Initial)
 	for _, m := range v.members {
-		switch {
-		case m.Forwarder, m.ClusterID != "", b.isSelf(m):
-		case m.Expect != 0 && m.Expect != b.cfg.Expect:
-			others = append(others, fmt.Sprintf("--expect is %d on %s, but %d on %s: %s", m.Expect, m.Name, b.cfg.Expect, b.cfg.Name, sameEverywhere))
-		case m.Initial != 0 && m.Initial != initial:
-			own := cmp.Or(strings.Join(b.cfg.Initial, ","), "not set")
-			others = append(others, fmt.Sprintf("--initial is %s on %s, but differs on %s: %s", own, b.cfg.Name, m.Name, sameEverywhere))
+		differs := m.Expect != 0 && m.Expect != b.cfg.Expect || m.Initial != 0 && m.Initial != initial
+		if differs && !b.cfg.Forwarder && !m.Forwarder && m.ClusterID == "" && !b.isSelf(m) {
+			others = append(others, m)
 		}
 	}
-	slices.Sort(others)
-	return finding.FirstOf(others)
+	if len(others) == 0 {
+		return nil
+	}
+	m := slices.MinFunc(others, func(a, b Member) int { return cmp.Compare(a.Name, b.Name) })
+	if m.Expect != 0 && m.Expect != b.cfg.Expect {
+		return finding.ExpectDiffers.New(finding.Values{"theirs": m.Expect, "other": m.Name, "expect": b.cfg.Expect, "name": b.cfg.Name, "count": len(others)})
+	}
+	own := cmp.Or(strings.Join(b.cfg.Initial, ","), "not set")
+	return finding.InitialDiffers.New(finding.Values{"initial": own, "name": b.cfg.Name, "other": m.Name, "count": len(others)})
 }
 
 const sameEverywhere = "it must be the same on every agent"

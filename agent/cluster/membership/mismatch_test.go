@@ -31,11 +31,11 @@ func TestFounderShowsAnotherInitial(t *testing.T) {
 			w.start(h)
 		}
 		w.gossips()
-		const want = "n3: --initial is n1,n3,n4 there, but the first voters here are n1,n2,n3"
+		const want = "n3 has not agreed: --initial is n1,n3,n4 there, but the first voters here are n1,n2,n3"
 		for range 20 {
 			time.Sleep(7 * time.Second)
-			if s := w.boot("n1").Status(); !strings.Contains(strings.Join(s.Of, " "), want) {
-				t.Errorf("got %s %q, want %q", s.Doing, s.Of, want)
+			if got := w.says("n1"); !strings.Contains(got, want) {
+				t.Errorf("got %q, want %q", got, want)
 			}
 		}
 	})
@@ -73,7 +73,7 @@ func TestInitRefusesOtherSettings(t *testing.T) {
 			calls.Go(func() { _, first = w.init("n1", time.Minute) })
 			calls.Go(func() { _, second = w.init("n4", time.Minute) })
 			calls.Wait()
-			w.wantRefusal(first, ErrOtherSettings, c.want, "(and 2 more)")
+			w.wantRefusal(first, ErrOtherSettings, c.want, "(agents with other settings: 3)")
 			w.wantRefusal(second, ErrOtherSettings, "n1")
 			w.nobodyFounds(time.Minute)
 

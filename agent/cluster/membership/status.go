@@ -17,9 +17,8 @@ type Status struct {
 	Founder, List string
 	// FounderHeard is when this process last heard from the bootstrapping agent, or zero if never.
 	FounderHeard time.Time
-	// Doing says what the agent is doing or waiting for. Of completes it with agent names or reasons.
-	Doing string
-	Of    []string
+	// Doing says what the agent is doing or waiting for. It is nil before the first step.
+	Doing *finding.Finding
 	// Clusters has all cluster ids in the view, including this agent's. More than one needs an
 	// operator.
 	Clusters []string
@@ -29,10 +28,7 @@ type Status struct {
 
 // note is Run's current status.
 type note struct {
-	doing string
-	// detail is appended to doing. It is separate because its numbers change often.
-	detail   string
-	of       []string
+	doing    *finding.Finding
 	clusters []string
 }
 
@@ -44,8 +40,7 @@ func (b *Bootstrap) Status() Status {
 	s := Status{
 		ClusterID:    b.rec.published(),
 		FounderHeard: b.founderSeen,
-		Doing:        b.note.doing + b.note.detail,
-		Of:           slices.Clone(b.note.of),
+		Doing:        b.note.doing,
 		Clusters:     slices.Clone(b.note.clusters),
 		Err:          b.err,
 	}
@@ -53,21 +48,14 @@ func (b *Bootstrap) Status() Status {
 		s.Founder, s.List = b.rec.Promise.Founder, b.rec.Promise.ClusterID
 	}
 	if b.rec.Cluster != "" {
-		s.Doing, s.Of = finding.NoClusterReturning.Text, nil
+		s.Doing = finding.NoClusterReturning.New(nil)
 	}
 	return s
 }
 
 // setDoing records what this agent does, for Status and the log.
-func (b *Bootstrap) setDoing(doing string, of ...string) {
+func (b *Bootstrap) setDoing(doing *finding.Finding, causes ...*finding.Finding) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.note.doing, b.note.detail, b.note.of = doing, "", of
-}
-
-// setDetail sets the text that follows the current status (see setDoing).
-func (b *Bootstrap) setDetail(detail string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.note.detail = detail
+	b.note.doing = finding.Because(doing, causes...)
 }

@@ -2,7 +2,6 @@ package membership
 
 import (
 	"fmt"
-	"strings"
 	"time"
 )
 
@@ -20,23 +19,20 @@ const namesLoggedMax = 16
 // reasons change constantly.
 func (b *Bootstrap) logWaiting(v snapshot) {
 	b.mu.Lock()
-	n, decided := b.note, b.rec.Cluster != ""
+	doing, decided := b.note.doing, b.rec.Cluster != ""
 	b.mu.Unlock()
 	seen := names(v.candidates[:min(len(v.candidates), namesLoggedMax)])
-	now := fmt.Sprintf("%s %d %q", n.doing, len(v.candidates), seen)
-	if decided || n.doing == "" || now == b.logged && time.Since(b.loggedAt) < logEvery {
+	now := fmt.Sprintf("%s %d %q", doing.GetText(), len(v.candidates), seen)
+	if decided || doing == nil || now == b.logged && time.Since(b.loggedAt) < logEvery {
 		return
 	}
 	b.logged, b.loggedAt = now, time.Now()
 	attrs := []any{"have", len(v.candidates), "want", b.cfg.Expect, "seen", seen}
-	if n.detail == "" && len(n.of) > 0 {
-		attrs = append(attrs, "of", n.of)
-	}
 	if b.cfg.JoinOnly {
 		attrs = append(attrs, "join_only", true)
 	}
-	if why := b.settingsHints(v); len(why) > 0 {
-		attrs = append(attrs, "hint", strings.Join(why, " "))
+	if doing.Cure != "" {
+		attrs = append(attrs, "hint", doing.Cure)
 	}
-	b.log.Info(n.doing, attrs...)
+	b.log.Info(doing.Text, attrs...)
 }

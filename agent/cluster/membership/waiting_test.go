@@ -2,7 +2,6 @@ package membership
 
 import (
 	"log/slog"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -23,7 +22,7 @@ func TestWaitingIsLogged(t *testing.T) {
 				t.Errorf("%d lines with %q, want %d, in\n%s", got, words, want, log.text.String())
 			}
 		}
-		alone := `level=INFO msg="waiting for more agents" host=n1 component=bootstrap have=1 want=3 seen=[n1]`
+		alone := `level=INFO msg="waiting for more agents, found 1 of 3 voters: n1" host=n1 component=bootstrap have=1 want=3 seen=[n1]`
 		time.Sleep(time.Second)
 		lines(1, alone)
 		time.Sleep(28 * time.Second)
@@ -36,11 +35,11 @@ func TestWaitingIsLogged(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		lines(1, `host=n1 component=bootstrap have=2 want=3 seen="[n1 n2]"`)
 		lines(21, alone)
-		w.must(strings.HasPrefix(w.boot("n1").Status().Doing, "waiting for more agents, found 2 of 3"), "status has the numbers")
+		w.must(strings.HasPrefix(w.says("n1"), "waiting for more agents, found 2 of 3"), "status has the numbers")
 		w.start(w.add("n3", 3))
 		w.mustBeOne(w.settle(10 * time.Second))
 		lines(1, `msg="waiting for the list of agents to settle" host=n1`)
-		lines(1, `msg="waiting for another agent to start the cluster:" host=n2 component=bootstrap have=3 want=3 seen="[n1 n2 n3]" of=[n1]`)
+		lines(1, `msg="waiting for another agent to start the cluster: n1" host=n2 component=bootstrap have=3 want=3 seen="[n1 n2 n3]"`)
 		before := log.count("seen=")
 		time.Sleep(10 * time.Minute)
 		lines(before, "seen=")
@@ -53,7 +52,7 @@ func TestStrayAgentThatHoldsUpAFoundingIsNamed(t *testing.T) {
 	m.view = []Member{{Name: "stray", Address: "at-stray", ServerID: "s9", ClusterID: "c9"}}
 	b := mustNew(t, m.config())
 	b.findCluster(t.Context(), b.readView())
-	if s := b.Status(); s.ClusterID != "" || !slices.Contains(s.Of, "stray") {
-		t.Errorf("the agent is in cluster %q, and says %q %q", s.ClusterID, s.Doing, s.Of)
+	if s := b.Status(); s.ClusterID != "" || !strings.Contains(s.Doing.GetText(), "stray") {
+		t.Errorf("the agent is in cluster %q, and says %q", s.ClusterID, s.Doing)
 	}
 }

@@ -692,7 +692,7 @@ func (w *world) mustBeOne(settled bool) {
 		for _, name := range w.names {
 			if p := w.hosts[name].proc; p != nil && p.b != nil {
 				s := p.b.Status()
-				stuck = append(stuck, fmt.Sprintf("%s: %s %v, of %.6s", name, s.Doing, s.Of, s.ClusterID))
+				stuck = append(stuck, fmt.Sprintf("%s: %v, of %.6s", name, s.Doing, s.ClusterID))
 			}
 		}
 		w.failLocked("settled %v, clusters %v\n%s", settled, ids, strings.Join(stuck, "\n"))

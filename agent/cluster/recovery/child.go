@@ -24,13 +24,13 @@ var ErrHeldBack = errors.New("the voters of this cluster were lost, and another 
 // Doing returns what this agent waits for, or else what an administrator must decide, or else nil.
 func (r *Recovery) Doing() *finding.Finding {
 	if r.record().Wait > 0 {
-		return finding.RecoveryWait.New()
+		return finding.RecoveryWait.New(nil)
 	}
 	if begun := r.record().Begun; begun != "" && len(r.places(begun)) > 0 {
-		return finding.RecoveryCutOff.New()
+		return finding.RecoveryCutOff.New(nil)
 	}
 	if r.waits.Load() {
-		return finding.RecoveryUnderWay.New()
+		return finding.RecoveryUnderWay.New(nil)
 	}
 	child := r.knownChild()
 	if child == "" || r.cfg.Reached() && !r.Stopped() {
@@ -42,9 +42,9 @@ func (r *Recovery) Doing() *finding.Finding {
 // replacedBy names both ways out.
 func (r *Recovery) replacedBy(child string) *finding.Finding {
 	if own := r.cfg.ClusterID(); !membership.Descends(child, own) {
-		return finding.RecoveryOther.New(own, child)
+		return finding.RecoveryOther.New(finding.Values{"own": own, "other": child})
 	}
-	return finding.Recovery.New(r.cfg.ClusterID(), child)
+	return finding.Recovery.New(finding.Values{"own": r.cfg.ClusterID(), "other": child})
 }
 
 // AwaitMayVote blocks until this agent's Raft server may start, or ctx ends. The server must wait

@@ -78,13 +78,13 @@ func (r *Recovery) RivalProblem() *finding.Finding {
 	}
 	switch own := r.cfg.ClusterID(); {
 	case r.successors().disowns(rival):
-		return finding.RivalDisowned.New(own, rival)
+		return finding.RivalDisowned.New(finding.Values{"own": own, "other": rival})
 	case membership.Descends(rival, own):
-		return finding.Rival.New(own, rival)
+		return finding.Rival.New(finding.Values{"own": own, "other": rival})
 	case membership.Descends(own, rival):
-		return finding.RivalOld.New(own, rival)
+		return finding.RivalOld.New(finding.Values{"own": own, "other": rival})
 	default:
-		return finding.RivalOther.New(own, rival)
+		return finding.RivalOther.New(finding.Values{"own": own, "other": rival})
 	}
 }
 

@@ -85,5 +85,5 @@ func (r *Recovery) AwaitsStandbys(nameOf func(serverID string) string) *finding.
 	for _, s := range *awaited {
 		names = append(names, cmp.Or(nameOf(string(s.ID)), s.Address))
 	}
-	return finding.NoClusterStandby.New(standbyTimeout.Seconds(), finding.FirstOf(names))
+	return finding.NoClusterStandby.New(finding.Values{"seconds": standbyTimeout.Seconds(), "agents": finding.FirstOf(names)})
 }

@@ -22,7 +22,7 @@ func (s *Server) Members() *linkpb.MembersAnswer {
 	l.manager.Describe(out)
 	out.Add(s.preferenceOutlook(l, out), l.KeptOutlook())
 	if err := l.leadership.Node().UnreadableSnapshot(); err != nil {
-		out.Add(finding.SnapshotUnreadable.New(s.cfg.Name, err))
+		out.Add(finding.SnapshotUnreadable.New(finding.Values{"agent": s.cfg.Name, "error": err}))
 	}
 	return out
 }

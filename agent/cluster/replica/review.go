@@ -75,12 +75,12 @@ func (s *Server) preferenceOutlook(l *leading, members *linkpb.MembersAnswer) *f
 	next := slices.MinFunc(preferred, func(a, b succession.Voter) int { return cmp.Compare(a.Wait, b.Wait) })
 	if transferring := len(l.turn) > 0; !transferring && !s.history.Allows(succession.Preference, s.cfg.Clock()) {
 		if next.NotCounted != "" { // another hand-over would fail too
-			return finding.PreferredUnfit.New(next.Name, next.NotCounted)
+			return finding.PreferredUnfit.New(finding.Values{"agent": next.Name, "reason": next.NotCounted})
 		}
-		return finding.PreferredFailed.New(shell.Quote(next.Name))
+		return finding.PreferredFailed.New(finding.Values{"name": shell.Quote(next.Name)})
 	}
 	if wait := next.PreferredAfter(); wait > succession.PreferredAfter {
-		return finding.PreferredWaitsLonger.New(int(wait / time.Minute))
+		return finding.PreferredWaitsLonger.New(finding.Values{"minutes": int(wait / time.Minute)})
 	}
-	return finding.PreferredWaits.New()
+	return finding.PreferredWaits.New(nil)
 }

@@ -229,7 +229,7 @@ func (w *Switch) start(ctx context.Context, mark uint32) error {
 func (w *Switch) retry(why error) {
 	w.next = time.Now().Add(w.pause)
 	w.pause = min(2*w.pause, retryAfterMax)
-	w.setProblem(finding.RaftServer.New(why))
+	w.setProblem(finding.RaftServer.New(finding.Values{"error": why}))
 	log := w.cfg.Log.Error
 	if errors.Is(why, errAskLeader) { // it may just be stopping
 		log = w.cfg.Log.Warn

@@ -35,9 +35,9 @@ func (s survey) slowFailover(members []Server) *finding.Finding {
 	switch failover := interval * intervalsPerTimeout * 5 / 4; {
 	case s.Voters <= 1:
 	case slowToNotice != nil:
-		return finding.SlowFailover.New(strings.Join(slowToNotice, ", "), interval, failover, defaultTTL, heartbeatIntervalMax, 2*failover)
+		return finding.SlowFailover.New(finding.Values{"agents": strings.Join(slowToNotice, ", "), "interval": interval, "failover": failover, "ttl": defaultTTL, "limit": heartbeatIntervalMax, "safe_ttl": 2 * failover})
 	case slowToElect != nil:
-		return finding.SlowElection.New(strings.Join(slowToElect, ", "), timeout, defaultTTL, electionTimeoutMax)
+		return finding.SlowElection.New(finding.Values{"agents": strings.Join(slowToElect, ", "), "timeout": timeout, "ttl": defaultTTL, "limit": electionTimeoutMax})
 	}
 	return nil
 }

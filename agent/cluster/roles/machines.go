@@ -22,12 +22,15 @@ func machineWarnings(members *linkpb.MembersAnswer) (found finding.List) {
 		case m.Crowded() && counted < members.Voters:
 			// Moving voters restarts them, which can cost the quorum now. A good layout also looks crowded
 			// once dead voters are removed.
-			found.Add(finding.CrowdedDegraded.New(m.Name, m.Voters, m.Voters+m.Others, members.Voters))
+			found.Add(finding.CrowdedDegraded.New(finding.Values{"machine": m.Name, "count": m.Voters, "voters": m.Voters + m.Others, "target": members.Voters}))
 		case m.Crowded():
-			found.Add(finding.CrowdedMachine.New(m.Name, m.Voters, m.Voters+m.Others))
+			found.Add(finding.CrowdedMachine.New(finding.Values{"machine": m.Name, "count": m.Voters, "voters": m.Voters + m.Others}))
 		case m.Critical:
 			forNow = append(forNow, m.Name)
 		}
 	}
-	return append(found, finding.CriticalMachine.Each(strings.Join(forNow, " or "))...)
+	if len(forNow) > 0 {
+		found.Add(finding.CriticalMachine.New(finding.Values{"machines": strings.Join(forNow, " or ")}))
+	}
+	return found
 }

@@ -25,34 +25,34 @@ func Outlook(s Situation) (found finding.List) {
 		switch {
 		case stays && v.Away == 0 && !v.hasToGo():
 		case stays && s.ReplaceAfter == 0 && !v.hasToGo():
-			found.Add(finding.ReplaceOff.New(v.Name, s.state(v)))
+			found.Add(finding.ReplaceOff.New(finding.Values{"agent": v.Name, "state": s.state(v)}))
 		case !stays && len(newcomers) > 0:
-			found.Add(finding.VoterReplaced.New(v.Name, s.state(v), newcomers[0].Name, s.when(v, newcomers[0])))
+			found.Add(finding.VoterReplaced.New(finding.Values{"agent": v.Name, "state": s.state(v), "successor": newcomers[0].Name, "when": s.when(v, newcomers[0])}))
 			newcomers = newcomers[1:]
 		case !stays && len(later) == s.Voters:
-			found.Add(finding.LosesVote.New(v.Name, s.wanted()))
+			found.Add(finding.LosesVote.New(finding.Values{"agent": v.Name, "target": s.wanted()}))
 		case v.hasToGo() || s.gone(v):
-			found.Add(finding.NoSuccessor.New(v.Name, s.state(v)))
+			found.Add(finding.NoSuccessor.New(finding.Values{"agent": v.Name, "state": s.state(v)}))
 		default:
-			found.Add(finding.VoterStays.New(v.Name, s.state(v)))
+			found.Add(finding.VoterStays.New(finding.Values{"agent": v.Name, "state": s.state(v)}))
 		}
 	}
 	for _, v := range newcomers {
-		found.Add(finding.BecomesVoter.New(v.Name, s.when(v, v)))
+		found.Add(finding.BecomesVoter.New(finding.Values{"agent": v.Name, "when": s.when(v, v)}))
 	}
 	agents := count(s.Servers, func(v Server) bool { return v.Role == Voter || v.usable() })
 	switch zone, voters := largestZone(later); {
 	case agents == 2 && s.Voters > 2:
-		found.Add(finding.TwoHosts.New())
+		found.Add(finding.TwoHosts.New(nil))
 	case agents < s.Voters:
-		found.Add(finding.TooFewAgents.New(agents, s.Voters))
+		found.Add(finding.TooFewAgents.New(finding.Values{"agents": agents, "voters": s.Voters}))
 	case voters > 1 && voters < len(later) && len(later)-voters < majority(len(later)):
-		found.Add(finding.CriticalZone.New(zone))
+		found.Add(finding.CriticalZone.New(finding.Values{"zone": zone}))
 	case s.Voters > 1 || len(later) != 1 || len(found) > 0: // a change of voters must end first
 	case agents == 2:
-		found.Add(finding.OneVoterOfTwo.New(later[0].Name))
+		found.Add(finding.OneVoterOfTwo.New(finding.Values{"agent": later[0].Name}))
 	case agents > 2:
-		found.Add(finding.OneVoter.New(later[0].Name))
+		found.Add(finding.OneVoter.New(finding.Values{"agent": later[0].Name}))
 	}
 	return found
 }

@@ -65,7 +65,7 @@ func (r readiness) awaits(id string, entry uint64) string {
 		return ""
 	}
 	if i := slices.IndexFunc(lacking, func(v Server) bool { return v.expected() || r.repairable }); i >= 0 {
-		return finding.AwaitsReplacement.New(lacking[i].Name).Text
+		return finding.AwaitsReplacement.New(finding.Values{"voter": lacking[i].Name}).Text
 	}
 	// If new hosts that cannot vote were ready, an autoscaler would stop the old ones until the quorum is lost.
 	stuck := filter(r.with(Standby), func(v Server) bool { return v.Stuck })
@@ -74,10 +74,10 @@ func (r readiness) awaits(id string, entry uint64) string {
 	}
 	// A voter that stores its log is not replaced for lagging, so the wait for it has a limit.
 	if i := slices.IndexFunc(catchingUp, func(v Server) bool { return v.Behind < restart }); i >= 0 {
-		return finding.AwaitsVoter.New(catchingUp[i].Name).Text
+		return finding.AwaitsVoter.New(finding.Values{"voter": catchingUp[i].Name}).Text
 	}
 	if len(voters) < r.Voters && r.repairable {
-		return finding.AwaitsVoters.New(r.wanted()).Text
+		return finding.AwaitsVoters.New(finding.Values{"target": r.wanted()}).Text
 	}
 	return ""
 }

@@ -171,7 +171,7 @@ func (r *Registry) Warning() *Problem {
 	if r.cfg.Memory == 0 || sum <= r.cfg.Memory {
 		return nil
 	}
-	return NewProblem(finding.TenantsQuotas.New(typed.Size(sum), typed.Size(r.cfg.Memory)))
+	return NewProblem(finding.TenantsQuotas.New(finding.Values{"quotas": typed.Size(sum), "memory": typed.Size(r.cfg.Memory)}))
 }
 
 // Admit checks a token. Until stop is called, end is called in a goroutine of its own when the token

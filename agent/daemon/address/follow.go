@@ -144,7 +144,7 @@ func (f *Follower) followAddress(ctx context.Context, list func(bind string) ([]
 		case hostLacks(bind):
 			lost = ifLost
 		case advertised != bind && advertisesOwn && hostLacks(advertised):
-			lost = finding.AdvertisedLost.New(advertised)
+			lost = finding.AdvertisedLost.New(finding.Values{"address": advertised})
 		}
 		if lost != nil && !finding.AddressLost.In(f.problems.List()) {
 			f.log.Error("this host has lost the agent's address", "reason", finding.Sentence(lost))
@@ -170,11 +170,11 @@ type addressChoice struct {
 // in case the host has lost it.
 func (c *addressChoice) next() (_ netip.Addr, ifLost *finding.Finding) {
 	if c.follows == "" {
-		return c.current, finding.AddressLost.New(c.current)
+		return c.current, finding.AddressLost.New(finding.Values{"address": c.current})
 	}
 	candidates, err := c.list(c.follows)
 	if err != nil {
-		return c.current, finding.AddressUnknown.New(c.current, err)
+		return c.current, finding.AddressUnknown.New(finding.Values{"address": c.current, "error": err})
 	}
 	if len(candidates) > 0 {
 		c.lost = !slices.Contains(candidates, c.current)
@@ -185,11 +185,11 @@ func (c *addressChoice) next() (_ netip.Addr, ifLost *finding.Finding) {
 	case slices.Contains(candidates, c.current):
 		c.beside = candidates
 	case err != nil:
-		return c.current, finding.AddressUnknown.New(c.current, err)
+		return c.current, finding.AddressUnknown.New(finding.Values{"address": c.current, "error": err})
 	case slices.Contains(c.beside, next):
-		return c.current, finding.AddressFloats.New(c.current, next)
+		return c.current, finding.AddressFloats.New(finding.Values{"address": c.current, "other": next})
 	case !hostLacks(next):
 		return next, nil
 	}
-	return c.current, finding.AddressAwaited.New(c.current, c.follows)
+	return c.current, finding.AddressAwaited.New(finding.Values{"address": c.current, "bind": c.follows})
 }

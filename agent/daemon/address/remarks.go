@@ -44,13 +44,13 @@ func (s Settings) LoopbackRemark() *finding.Finding {
 	remote := slices.IndexFunc(s.Join, mayBeRemote)
 	switch {
 	case bind.IsLoopback() && !advertised.IsLoopback():
-		return finding.LoopbackBehindAdvertise.New(advertised, bind)
+		return finding.LoopbackBehindAdvertise.New(finding.Values{"advertised": advertised, "address": bind})
 	case remote < 0 || !advertised.IsLoopback():
 		return nil
 	case bind.IsLoopback():
-		return finding.LoopbackBind.New(s.Bind, s.Join[remote])
+		return finding.LoopbackBind.New(finding.Values{"address": s.Bind, "target": s.Join[remote]})
 	}
-	return finding.LoopbackAdvertise.New(advertised, s.Join[remote])
+	return finding.LoopbackAdvertise.New(finding.Values{"address": advertised, "target": s.Join[remote]})
 }
 
 // OuterRemark returns a finding if Advertise is not an address of this host.
@@ -58,7 +58,7 @@ func (s Settings) OuterRemark() *finding.Finding {
 	if bind, advertised := s.addresses(); advertised == bind || !hostLacks(advertised) {
 		return nil
 	}
-	return finding.OuterAddress.New(s.Advertise)
+	return finding.OuterAddress.New(finding.Values{"address": s.Advertise})
 }
 
 // mayBeRemote reports whether a join target may be another host. It asks no name server, so that a start

@@ -155,13 +155,13 @@ func (w *Watch) reportDeleted() {
 	dir := w.Dir.path
 	w.logged.Interval = deletedLogInterval
 	if id := w.Dir.serverID(); id != "" && id != w.ServerID() {
-		w.Problems.Set(finding.DataDeleted, finding.DataReplaced.New(dir))
+		w.Problems.Set(finding.DataDeleted, finding.DataReplaced.New(finding.Values{"directory": dir}))
 		w.logged.Do(func() {
 			w.Log.Error("the data directory was replaced; stop this agent, which does not use that data", "path", dir)
 		})
 		return
 	}
-	w.Problems.Set(finding.DataDeleted, finding.DataDeleted.New(dir))
+	w.Problems.Set(finding.DataDeleted, finding.DataDeleted.New(finding.Values{"directory": dir}))
 	w.logged.Do(func() {
 		w.Log.Error("the data directory was deleted or moved away; this agent's state is lost when it stops", "path", dir)
 	})

@@ -105,8 +105,8 @@ func (o Options) Remarks() (remarks []error) {
 	if o.Dev || o.Role == RoleTenant || membership.Belongs(checkedData(o.DataDir)) {
 		return remarks
 	}
-	if why := membership.Misnamed(o.Name, o.Initial); why != "" {
-		remarks = append(remarks, typed.About("--initial", errors.New(why)))
+	if why := membership.Misnamed(o.Name, o.Initial); why != nil {
+		remarks = append(remarks, typed.About("--initial", errors.New(why.Text)))
 	}
 	if o.Expect == 1 {
 		return remarks

@@ -1,8 +1,6 @@
 package linkpb
 
 import (
-	"google.golang.org/protobuf/proto"
-
 	"github.com/raftlock/raftlock/internal/finding"
 )
 
@@ -18,11 +16,4 @@ func (m *MembersAnswer) Add(findings ...*finding.Finding) {
 		}
 		m.Findings = append(m.Findings, f)
 	}
-}
-
-// Found returns a copy of the problem's finding, to which the caller may add values.
-func (p *TenantProblem) Found() *finding.Finding {
-	f := &finding.Finding{Values: map[string]string{}}
-	proto.Merge(f, p.Finding)
-	return f
 }

@@ -19,9 +19,9 @@ func (l *Log) Trouble() *finding.Finding {
 	defer l.mu.Unlock()
 	switch {
 	case l.failure != nil:
-		return finding.TenantsAudit.New(l.lost, l.failure)
+		return finding.TenantsAudit.New(finding.Values{"count": l.lost, "error": l.failure})
 	case time.Since(l.lostAt) < lossReportedFor:
-		return finding.TenantsAuditLost.New(l.lost, strconv.Quote(Dropped))
+		return finding.TenantsAuditLost.New(finding.Values{"count": l.lost, "event": strconv.Quote(Dropped)})
 	}
 	return nil
 }

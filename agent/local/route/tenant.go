@@ -3,7 +3,6 @@ package route
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -22,9 +21,12 @@ import (
 // a server a TLS handshake, and after an election all sidecars search at once.
 const spreadPerLink = 4 * time.Millisecond
 
-// ErrCredentials is wrapped by errors of TenantConfig.Login that waiting does not cure, such as a
-// wrong pin.
-var ErrCredentials = errors.New("this sidecar cannot log in")
+// LoginError marks an error of TenantConfig.Login that waiting does not cure, such as a wrong pin.
+type LoginError struct{ Err error }
+
+func (e LoginError) Error() string { return e.Err.Error() }
+
+func (e LoginError) Unwrap() error { return e.Err }
 
 // TenantConfig is what NewTenant needs. All fields are required.
 type TenantConfig struct {

@@ -88,7 +88,7 @@ func (t *Tenant) search(ctx context.Context, current *silentLink) *attempt {
 				return nil
 			}
 			if unanswered >= failuresToReport {
-				s.tell(api.Reason_REASON_NO_QUORUM, cmp.Or(s.unresolved, finding.ServersSilent.New()))
+				s.tell(api.Reason_REASON_NO_QUORUM, cmp.Or(s.unresolved, finding.ServersSilent.New(nil)))
 			}
 			start(&attempt{address: s.nextAddress()})
 		case a := <-answers:
@@ -165,7 +165,7 @@ func (s *tenantSearch) accept(a *attempt) bool {
 func (s *tenantSearch) note(a *attempt) (hint string) {
 	s.cfg.Log.Debug("cannot connect to leader", "to", a.address, "error", a.err)
 	if s.unresolved = nil; errors.As(a.err, new(*net.DNSError)) {
-		s.unresolved = finding.ServersUnresolved.New(a.err)
+		s.unresolved = finding.ServersUnresolved.New(finding.Values{"error": a.err})
 	}
 	w := a.welcome
 	if w != nil {
@@ -218,9 +218,9 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 // unreachable describes a failed connection, with advice if address has the default gossip or peer port.
 func unreachable(address string, err error) *finding.Finding {
 	if _, port, _ := net.SplitHostPort(address); port == "7946" || port == "7950" {
-		return finding.ServersAtWrongPort.New(err)
+		return finding.ServersAtWrongPort.New(finding.Values{"error": err})
 	}
-	return finding.ServersUnreachable.New(err)
+	return finding.ServersUnreachable.New(finding.Values{"error": err})
 }
 
 func (s *tenantSearch) noteNoQuorum(detail *finding.Finding) {
@@ -247,8 +247,8 @@ func (s *tenantSearch) tell(why api.Reason, detail *finding.Finding) {
 // refusalOf returns what applications are told if an attempt failed because of who this sidecar is.
 // Otherwise detail is nil.
 func refusalOf(a *attempt) (why api.Reason, detail *finding.Finding) {
-	if errors.Is(a.err, ErrCredentials) {
-		return api.Reason_REASON_DENIED, finding.TenantLink.New(a.err)
+	if errors.As(a.err, new(LoginError)) {
+		return api.Reason_REASON_DENIED, finding.TenantLink.New(finding.Values{"error": a.err})
 	}
 	switch a.welcome.GetRefusal() {
 	case linkpb.Welcome_REFUSAL_UNSPECIFIED, linkpb.Welcome_REFUSAL_NOT_LEADER, linkpb.Welcome_REFUSAL_OLD_LINK:
@@ -258,5 +258,5 @@ func refusalOf(a *attempt) (why api.Reason, detail *finding.Finding) {
 	default:
 		why = api.Reason_REASON_DENIED
 	}
-	return why, finding.SidecarRefused.New(cmp.Or(a.welcome.Tenant.GetDetail(), a.welcome.Refusal.String()))
+	return why, finding.SidecarRefused.New(finding.Values{"reason": cmp.Or(a.welcome.Tenant.GetDetail(), a.welcome.Refusal.String())})
 }

@@ -3,7 +3,6 @@ package route
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
@@ -93,7 +92,7 @@ func (s *servers) login(ctx context.Context, at string, number uint64) (link.UpC
 	case down || s.down[at] || takes == link.LoginTimeout || ctx.Err() != nil:
 		return nil, nil, errors.New("no connection")
 	case at == "foreign":
-		return nil, nil, fmt.Errorf("%w: wrong pin", ErrCredentials)
+		return nil, nil, LoginError{errors.New("wrong pin")}
 	case s.refuse[at] != nil:
 		w = s.refuse[at]
 	case at != s.leader:

@@ -42,7 +42,7 @@ func (p *poll) failure(quorum bool) string {
 	}
 	switch {
 	case at != "" && (p.leader.address == "" || p.noLink):
-		return finding.NamedLeaderSilent.New(at).Text
+		return finding.NamedLeaderSilent.New(finding.Values{"address": at}).Text
 	case quorum || len(p.failed) == 0:
 		return ""
 	}
@@ -91,7 +91,7 @@ func (n *namedLeader) unreached() *finding.Finding {
 	if !n.overdue {
 		return nil
 	}
-	return finding.NamedLeaderSilent.New(n.address)
+	return finding.NamedLeaderSilent.New(finding.Values{"address": n.address})
 }
 
 // isUnreachable reports whether an attempt to make a link failed without an answer.

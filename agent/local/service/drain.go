@@ -277,14 +277,14 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 		case s.Leaving && s.LeavingSinceNanos < self.GetLeavingSinceNanos():
 			// Count a voter with an earlier drain as gone: it may already have been cleared to
 			// stop.
-			lacking.Add(finding.DrainSecond.New(s.Name))
+			lacking.Add(finding.DrainSecond.New(finding.Values{"agent": s.Name}))
 		case s.Counts():
 			others++
 			counted++
 		case !out.Leads && s.CoversFor(self):
 			others++
 		default:
-			lacking.Add(finding.DrainNotCounted.New(s.Name, s.WhyNotCounted()))
+			lacking.Add(finding.DrainNotCounted.New(finding.Values{"agent": s.Name, "reason": s.WhyNotCounted()}))
 		}
 	}
 	out.Votes = self != nil
@@ -312,10 +312,10 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 		out.Outlook = []string{finding.DrainOnlyAgent.Text}
 		return true, turn
 	case others < majority:
-		out.Outlook = slices.Concat([]string{finding.DrainWaits.New(others, voters).Text}, lacking.Sentences(), m.Outlook, shrink)
+		out.Outlook = slices.Concat([]string{finding.DrainWaits.New(finding.Values{"left": others, "voters": voters}).Text}, lacking.Sentences(), m.Outlook, shrink)
 		return false, turn
 	default:
-		out.Outlook = []string{finding.DrainKeepsVote.New(others, voters, max(counted-majority, 0)).Text}
+		out.Outlook = []string{finding.DrainKeepsVote.New(finding.Values{"left": others, "voters": voters, "spare": max(counted-majority, 0)}).Text}
 		since, _ := d.s.a.Sessions().Draining()
 		return !out.Leads || since > handOverTimeout, turn
 	}

@@ -45,7 +45,7 @@ func addKeys(to *api.StatusResponse, s Security, seen []Seen) {
 	}
 	// Before the agent has a cluster, the status field Doing already names these join targets.
 	if len(s.ForeignTargets) > 0 && to.ClusterId != "" {
-		to.Findings = append(to.Findings, finding.ForeignTarget.New(finding.FirstOf(s.ForeignTargets)))
+		to.Findings = append(to.Findings, finding.ForeignTarget.New(finding.Values{"failure": finding.FirstOf(s.ForeignTargets)}))
 	}
 	to.Findings = slices.Concat(to.Findings, nextKeySteps(s, withUnseen(seen, to.Nodes), to.HasQuorum))
 }
@@ -66,9 +66,9 @@ func withUnseen(seen []Seen, nodes []*api.Node) []Seen {
 func nextKeySteps(s Security, seen []Seen, hasQuorum bool) (steps finding.List) {
 	switch at := s.Expires.UTC().Format(time.DateTime + " MST"); {
 	case s.Expired:
-		steps.Add(finding.CertificateExpired.New(at))
+		steps.Add(finding.CertificateExpired.New(finding.Values{"time": at}))
 	case s.Renew:
-		steps.Add(finding.CertificateExpires.New(at))
+		steps.Add(finding.CertificateExpires.New(finding.Values{"time": at}))
 	}
 	newest := newestKey(s.Keys, seen)
 	if newest == "" {
@@ -77,18 +77,18 @@ func nextKeySteps(s Security, seen []Seen, hasQuorum bool) (steps finding.List) 
 	living := slices.DeleteFunc(slices.Clone(seen), func(a Seen) bool { return !a.Alive })
 	if missing := without(newest, living); len(missing) > 0 {
 		if slices.ContainsFunc(missing, func(a Seen) bool { return len(a.Keys) == 0 }) {
-			return append(steps, finding.KeyFileMissing.New(newest, some(missing)))
+			return append(steps, finding.KeyFileMissing.New(finding.Values{"key": newest, "agents": some(missing)}))
 		}
-		return append(steps, finding.KeyMissing.New(newest, some(missing)))
+		return append(steps, finding.KeyMissing.New(finding.Values{"key": newest, "agents": some(missing)}))
 	}
 	if !hasQuorum { // the rest of the cluster may be running without the newest key
 		return steps
 	}
 	away := some(without(newest, seen)) // they would return with the old key file
 	if s.Plaintext && away == "" {
-		steps.Add(finding.PlaintextEnds.New(allHave(len(living)), newest))
+		steps.Add(finding.PlaintextEnds.New(finding.Values{"who": allHave(len(living)), "key": newest}))
 	} else if s.Plaintext {
-		steps.Add(finding.PlaintextEndsLater.New(allHave(len(living)), newest, away))
+		steps.Add(finding.PlaintextEndsLater.New(finding.Values{"who": allHave(len(living)), "key": newest, "agents": away}))
 	}
 	var old []string
 	for _, a := range living {
@@ -99,9 +99,9 @@ func nextKeySteps(s Security, seen []Seen, hasQuorum bool) (steps finding.List) 
 		}
 	}
 	if len(old) > 0 && away == "" {
-		steps.Add(finding.OldKey.New(allHave(len(living)), newest, strings.Join(old, " and ")))
+		steps.Add(finding.OldKey.New(finding.Values{"who": allHave(len(living)), "key": newest, "old_keys": strings.Join(old, " and ")}))
 	} else if len(old) > 0 {
-		steps.Add(finding.OldKeyLater.New(allHave(len(living)), newest, strings.Join(old, " and "), away))
+		steps.Add(finding.OldKeyLater.New(finding.Values{"who": allHave(len(living)), "key": newest, "old_keys": strings.Join(old, " and "), "agents": away}))
 	}
 	return steps
 }

@@ -2,6 +2,7 @@ package tenant
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/raftlock/raftlock/agent/link"
@@ -26,7 +27,7 @@ type identity struct {
 func (s *Sidecar) login(ctx context.Context, address string, number uint64) (link.UpConn, *linkpb.Welcome, error) {
 	token, err := s.readToken()
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w: %w", route.ErrCredentials, err)
+		return nil, nil, route.LoginError{Err: err}
 	}
 	login := &linkpb.Login{Token: token, Pins: s.cfg.Pins, Secret: s.secret[:], Hello: &linkpb.Hello{
 		VersionMin: link.VersionMin, VersionMax: link.VersionMax, ClusterId: s.ClusterID(),
@@ -46,9 +47,9 @@ func (s *Sidecar) accept(w *linkpb.Welcome) error {
 	first := before.Tenant == ""
 	switch {
 	case now.GetTenant() == "" || len(now.Prefixes) == 0:
-		return fmt.Errorf("%w: the leader names no tenant", route.ErrCredentials)
+		return route.LoginError{Err: errors.New("the leader names no tenant")}
 	case !first && now.Agent != before.Agent:
-		return fmt.Errorf("%w: it runs as %q, but its token now stands for %q; restart it with its programs", route.ErrCredentials, before.Agent, now.Agent)
+		return route.LoginError{Err: fmt.Errorf("it runs as %q, but its token now stands for %q; restart it with its programs", before.Agent, now.Agent)}
 	case !first:
 		now.prefix = before.prefix
 	case s.cfg.Prefix != nil:
@@ -58,7 +59,7 @@ func (s *Sidecar) accept(w *linkpb.Welcome) error {
 	}
 	if now.ClusterId != before.ClusterId {
 		if err := s.cfg.Store.Save(clusterFile, []byte(now.ClusterId)); err != nil {
-			return fmt.Errorf("%w: store the cluster's id: %w", route.ErrCredentials, err)
+			return route.LoginError{Err: fmt.Errorf("store the cluster's id: %w", err)}
 		}
 		s.cfg.Log.Info("joined cluster", key.Cluster, now.ClusterId)
 	}

@@ -37,7 +37,7 @@ func TestNameAndPrefixNeverChange(t *testing.T) {
 	if err := errors.Join(s.accept(welcome("c", "shop", "old/")), s.accept(welcome("c", "shop", "new/"))); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.accept(welcome("c", "bank", "bank/")); !errors.Is(err, route.ErrCredentials) || s.Name() != "shop/pod" || s.Prefix() != "old/" {
+	if err := s.accept(welcome("c", "bank", "bank/")); !errors.As(err, new(route.LoginError)) || s.Name() != "shop/pod" || s.Prefix() != "old/" {
 		t.Errorf("got %v, the name %q and the prefix %q", err, s.Name(), s.Prefix())
 	}
 }

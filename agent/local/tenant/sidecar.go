@@ -33,8 +33,8 @@ type Config struct {
 	Token func() (string, error)
 	// TokenFile names the file that Token reads, for messages.
 	TokenFile string
-	// Dial is like link.DialTenant. If the server is not one of the cluster's, its error wraps
-	// route.ErrCredentials.
+	// Dial is like link.DialTenant. If the server is not one of the cluster's, its error is
+	// a route.LoginError.
 	Dial func(ctx context.Context, address string, login *linkpb.Login) (link.UpConn, *linkpb.Welcome, error)
 	// Pins are the certificates that Dial accepts. The servers show them to the operator.
 	Pins []string

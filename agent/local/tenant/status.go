@@ -8,6 +8,7 @@ import (
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/internal/finding"
+	"github.com/raftlock/raftlock/internal/finding/report"
 	"github.com/raftlock/raftlock/internal/telemetry"
 )
 
@@ -19,7 +20,7 @@ func (s *Sidecar) problems(use *linkpb.TenantUse) finding.List {
 	list := s.cfg.Problems.List()
 	list.Add(s.router.Trouble(), s.unknownToken(use))
 	if s.ClusterID() == "" {
-		list.Add(finding.NoClusterForTenant.New())
+		list.Add(finding.NoClusterForTenant.New(nil))
 	}
 	s.addObstacles(&list, use)
 	return list
@@ -46,7 +47,7 @@ func (s *Sidecar) Describe(ctx context.Context, to *api.StatusResponse) {
 	to.Nodes = []*api.Node{{Name: me.Agent, Role: api.Node_ROLE_TENANT, Alive: true, Version: to.Version}}
 	to.HasQuorum = to.HasQuorum && leader != (route.Leader{})
 	use := s.use(ctx, false)
-	health.Report(to, s.problems(use)...)
+	report.Add(to, s.problems(use)...)
 	if me.Tenant != "" {
 		to.OwnTenant = &api.OwnTenant{
 			Name: me.Tenant, Prefix: string(me.prefix), Prefixes: me.Prefixes, TokenExpiresUnixSeconds: me.Expires,

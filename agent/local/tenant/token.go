@@ -34,7 +34,7 @@ func (s *Sidecar) unknownToken(use *linkpb.TenantUse) *finding.Finding {
 	if !use.GetTokenInFileUnknown() || s.tokenIsJWT.Load() {
 		return nil
 	}
-	return finding.TenantToken.New(s.cfg.TokenFile, use.Name)
+	return finding.TenantToken.New(finding.Values{"file": s.cfg.TokenFile, "tenant": use.Name})
 }
 
 // followToken reads the login token until ctx ends. It has its own goroutine, so that a slow disk delays

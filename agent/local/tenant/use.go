@@ -36,12 +36,12 @@ func (s *Sidecar) addObstacles(to *finding.List, use *linkpb.TenantUse) {
 	}
 	if me.Tenant != "" && !slices.ContainsFunc(me.Prefixes, overlaps) {
 		if s.cfg.Prefix != nil {
-			to.Add(finding.TenantOwnPrefix.New(me.Tenant, strconv.Quote(prefix)))
+			to.Add(finding.TenantOwnPrefix.New(finding.Values{"tenant": me.Tenant, "prefix": strconv.Quote(prefix)}))
 		} else {
-			to.Add(finding.TenantPrefix.New(me.Tenant, strconv.Quote(prefix)))
+			to.Add(finding.TenantPrefix.New(finding.Values{"tenant": me.Tenant, "prefix": strconv.Quote(prefix)}))
 		}
 	}
 	if use != nil && use.MemoryBytes >= use.MemoryBytesMax {
-		to.Add(finding.TenantMemory.New(me.Tenant))
+		to.Add(finding.TenantMemory.New(finding.Values{"tenant": me.Tenant}))
 	}
 }

@@ -33,18 +33,18 @@ func repair(s raftlock.Status, v summary) []string {
 	switch noQuorum := s.ClusterID != "" && s.Conditions.Has(health.NoQuorum); {
 	case s.Replaced: // the first line has the steps
 	case certificateExpired(s) && (len(v.gone) > 0 || noQuorum):
-		advice.Add(finding.RenewCertificate.New())
+		advice.Add(finding.RenewCertificate.New(nil))
 	case s.HasQuorum && len(v.gone) > 0:
 		advice = forMissing(s, v, finding.StartVoters, finding.VotersRun)
 	case len(v.gone) > 0:
 		advice = forMissing(s, v, finding.StartMajority, finding.MajorityRuns)
 	case noQuorum:
-		advice.Add(finding.StartMajority.New(), finding.MajorityRuns.New())
+		advice.Add(finding.StartMajority.New(nil), finding.MajorityRuns.New(nil))
 	case s.Conditions.Worst() == health.TooFewVoters: // the leader may have removed dead voters by now
-		advice.Add(finding.ReplaceHost.New())
+		advice.Add(finding.ReplaceHost.New(nil))
 	}
 	if (!s.HasQuorum || len(v.gone) > 0) && len(advice) > 0 && failsAuthentication(s) { // the voters may all run
-		advice = slices.Insert(advice, 0, finding.CorrectKeys.New())
+		advice = slices.Insert(advice, 0, finding.CorrectKeys.New(nil))
 	}
 	return unexplained(s, advice)
 }
@@ -54,7 +54,7 @@ func repair(s raftlock.Status, v summary) []string {
 func forMissing(s raftlock.Status, v summary, rows ...*finding.Row) (advice finding.List) {
 	for _, name := range v.gone {
 		for _, row := range rows {
-			if f := row.New(); name != s.Agent {
+			if f := row.New(nil); name != s.Agent {
 				f.Values["agent"] = name
 				advice.Add(f)
 			}
@@ -72,7 +72,7 @@ func recovery(s raftlock.Status, v summary) []string {
 	case len(v.gone) > 0:
 		return unexplained(s, forMissing(s, v, finding.MajorityMayBeLost))
 	case s.QuorumSize == 0 && mayVote:
-		return unexplained(s, finding.List{finding.DisksMayBeAway.New(), finding.DisksMayBeLost.New()})
+		return unexplained(s, finding.List{finding.DisksMayBeAway.New(nil), finding.DisksMayBeLost.New(nil)})
 	}
 	return nil
 }
@@ -90,9 +90,9 @@ func apart(s raftlock.Status) []string {
 	}
 	switch {
 	case len(others) > 0:
-		return []string{finding.Sentence(finding.Outsiders.New(strings.Join(others, ", ")))}
+		return []string{finding.Sentence(finding.Outsiders.New(finding.Values{"agents": strings.Join(others, ", ")}))}
 	case s.ClusterID == "" && len(s.Nodes) == 1 && !betweenHosts(s.Nodes):
-		return []string{finding.Sentence(finding.AloneOnLoopback.New())}
+		return []string{finding.Sentence(finding.AloneOnLoopback.New(nil))}
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/tests/helpers/fakeagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
@@ -59,7 +60,7 @@ func TestRunTellsAnObstacleThatLasts(t *testing.T) {
 		{"no leader", func(a *fakeagent.Agent) { a.LoseReach(raftlockv1.Reason_REASON_NO_LEADER) }, "no leader is reachable from this host"},
 		{"no agent", (*fakeagent.Agent).Close, "no agent answers"},
 		{"an agent that restarts", func(a *fakeagent.Agent) {
-			a.SetStatus(&raftlockv1.StatusResponse{Doing: "returning to its cluster"})
+			a.SetStatus(&raftlockv1.StatusResponse{Findings: finding.List{finding.NoClusterReturning.New(nil)}})
 		}, "returning to its cluster; see raftlock status"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

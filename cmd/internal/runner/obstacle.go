@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/api/health"
-	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/cmd/internal/console"
 	"github.com/raftlock/raftlock/internal/briefstatus"
 	"github.com/raftlock/raftlock/internal/errortext"
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/internal/trylimit"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
@@ -186,9 +186,9 @@ func (r *run) overdue(err error) error {
 	}
 	switch {
 	case errors.Is(err, raftlock.ErrNoQuorum):
-		return errors.New(text + ": " + health.Unreachable(raftlockv1.Reason_REASON_NO_QUORUM) + next)
+		return fmt.Errorf("%s: %s%s", text, finding.NoQuorum.Text, next)
 	case errors.Is(err, raftlock.ErrNoLeader):
-		return errors.New(text + ": " + health.Unreachable(raftlockv1.Reason_REASON_NO_LEADER) + next)
+		return fmt.Errorf("%s: %s%s", text, finding.NoLeader.Text, next)
 	case errors.Is(err, raftlock.ErrDrained):
 		return errors.New(text + ": " + errortext.Drained + next)
 	case errors.Is(err, raftlock.ErrQueueFull):

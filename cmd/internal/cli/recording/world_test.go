@@ -19,9 +19,9 @@ import (
 	"github.com/raftlock/raftlock/agent/cluster/tenants"
 	"github.com/raftlock/raftlock/agent/local/service"
 	"github.com/raftlock/raftlock/agent/local/tenant"
-	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/consensus/hraft"
+	"github.com/raftlock/raftlock/internal/finding/report"
 	"github.com/raftlock/raftlock/internal/telemetry"
 	"github.com/raftlock/raftlock/tests/sim"
 )
@@ -217,7 +217,7 @@ func (w *world) isolate(m *sim.Member) {
 func (w *world) addBrokenStandby() *sim.Member {
 	m := w.Candidates[0]
 	m.Host.Restart()
-	w.Wait(time.Minute, "Raft server that cannot start", func() bool { return strings.Contains(health.Doing(m.Agent().Problems()), "raft.db") })
+	w.Wait(time.Minute, "Raft server that cannot start", func() bool { return strings.Contains(report.Doing(m.Agent().Problems()), "raft.db") })
 	return m
 }
 

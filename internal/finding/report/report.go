@@ -1,15 +1,17 @@
-package health
+// Package report puts findings into a status, and derives from them the fields that have sentences. It starts no goroutine.
+package report
 
 import (
 	"slices"
 
+	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/internal/finding"
 )
 
-// Report adds findings to those of a status that is otherwise complete, and drops the hidden ones. From the rest it
+// Add adds findings to those of a status that is otherwise complete, and drops the hidden ones. From the rest it
 // derives the fields that have sentences, and Replaced. Nothing else may write those fields.
-func Report(s *api.StatusResponse, more ...*finding.Finding) {
+func Add(s *api.StatusResponse, more ...*finding.Finding) {
 	all := finding.List(slices.Clone(s.Findings))
 	all.Add(more...)
 	shown := all.Shown()
@@ -17,9 +19,9 @@ func Report(s *api.StatusResponse, more ...*finding.Finding) {
 	s.Starting, s.TenantsFault = finding.Sentence(shown.First(finding.Starting)), finding.Sentence(shown.First(finding.Fault))
 	s.Doing, s.Outlook, s.Warnings = "", nil, nil
 
-	doing := shown.First(finding.Problem)
-	if v := Of(s); finding.RestartFails.Is(doing) && !(v.Grants() && v.Ready()) {
-		doing = nil // a later failure must not hide why locks fail now
+	var doing *finding.Finding
+	if health.Of(s).Has(health.Problem) {
+		doing = shown.First(finding.Problem)
 	}
 	s.Doing = finding.Sentence(doing)
 	var further []string
@@ -40,6 +42,6 @@ func Report(s *api.StatusResponse, more ...*finding.Finding) {
 // Doing returns the sentence of the most urgent problem that does harm now, or "".
 func Doing(problems finding.List) string {
 	s := &api.StatusResponse{}
-	Report(s, problems...)
+	Add(s, problems...)
 	return s.Doing
 }

@@ -1,4 +1,4 @@
-package health
+package report
 
 import (
 	"slices"
@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/internal/finding"
 )
@@ -27,23 +28,23 @@ func TestRestartProblemHidesNothingThatStopsLocks(t *testing.T) {
 	}{
 		"all is well":     {func(*api.StatusResponse) {}, true},
 		"a missing voter": {func(s *api.StatusResponse) { s.Nodes = []*api.Node{{Role: api.Node_ROLE_VOTER}} }, true},
-		"another problem": {func(s *api.StatusResponse) { Report(s, found(finding.Isolated)) }, false},
+		"another problem": {func(s *api.StatusResponse) { Add(s, found(finding.Isolated)) }, false},
 		"no cluster":      {func(s *api.StatusResponse) { s.ClusterId = "" }, false},
 		"no leader":       {func(s *api.StatusResponse) { s.HasQuorum = false }, false},
 		"no quorum":       {func(s *api.StatusResponse) { s.Reach = api.Reason_REASON_NO_QUORUM }, false},
 		"a drain":         {func(s *api.StatusResponse) { s.Draining = true }, false},
-		"a detour":        {func(s *api.StatusResponse) { Report(s, found(finding.Detour)) }, false},
+		"a detour":        {func(s *api.StatusResponse) { Add(s, found(finding.Detour)) }, false},
 		"catching up":     {func(s *api.StatusResponse) { s.Behind = 1000 }, false},
 		"full disks":      {func(s *api.StatusResponse) { s.StateMaxBytes = new(uint64(0)) }, false},
 	} {
 		before := serving()
 		c.change(before)
 		after := proto.CloneOf(before)
-		Report(after, restart)
+		Add(after, restart)
 		if (after.Doing == restart.Text) != c.first || slices.Contains(after.Warnings, restart.Text) == c.first {
 			t.Errorf("%s: doing is %q, and the warnings are %q", name, after.Doing, after.Warnings)
 		}
-		if was, is := Of(before), Of(after); was.Ready() != is.Ready() || was.Grants() != is.Grants() {
+		if was, is := health.Of(before), health.Of(after); was.Ready() != is.Ready() || was.Grants() != is.Grants() {
 			t.Errorf("%s: the verdict %v has become %v", name, was, is)
 		}
 	}
@@ -68,7 +69,7 @@ func TestFurtherProblemsWarnOnlyWithACauseOfTheirOwn(t *testing.T) {
 		for _, r := range c.have {
 			s.Findings = append(s.Findings, found(r))
 		}
-		Report(s)
+		Add(s)
 		var want []string
 		for _, r := range c.shown {
 			want = append(want, r.Code)
@@ -83,7 +84,7 @@ func TestEachSeverityHasItsField(t *testing.T) {
 	s := serving()
 	for severity, text := range []string{finding.Problem: "p", finding.Starting: "s", finding.Fault: "f", finding.Outlook: "o", finding.Warning: "w", 6: "new"} {
 		if text != "" {
-			Report(s, &finding.Finding{Code: "of_a_later_release", Severity: api.Finding_Severity(severity), Text: text, Cure: "c"})
+			Add(s, &finding.Finding{Code: "of_a_later_release", Severity: api.Finding_Severity(severity), Text: text, Cure: "c"})
 		}
 	}
 	if s.Doing != "p; c" || s.Starting != "s; c" || s.TenantsFault != "f; c" || s.Replaced ||
