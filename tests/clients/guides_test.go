@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,11 +13,14 @@ import (
 	"github.com/raftlock/raftlock/tests/helpers/needs"
 )
 
-// tasks are the sections of each guide between the installation and the links.
-var tasks = []struct {
+// A task is a section of a guide between the installation and the links.
+type task struct {
 	heading string
 	follow  func(reader, section)
-}{
+}
+
+// tasks are those that every guide has.
+var tasks = []task{
 	{"Take a lock", takeLock},
 	{"Fence a write", fenceWrite},
 	{"Handle a lost lock", loseLock},
@@ -51,7 +55,7 @@ func TestPythonGuide(t *testing.T) {
 		edits:    []string{"python3", python, "pip install flask", "pip install --no-compile flask==3.1.3", "pip install", "pip install --no-compile", "psycopg", "psycopg==3.3.11"},
 		pauses:   pythonPauses,
 		mistakes: pythonPostgresMistakes,
-	})
+	}, task{"Stop a thread that waits for a lock", stopThread})
 }
 
 func TestNodeGuide(t *testing.T) {
@@ -79,13 +83,13 @@ func TestJavaGuide(t *testing.T) {
 	})
 }
 
-func followGuide(t *testing.T, l language) {
+func followGuide(t *testing.T, l language, more ...task) {
 	needs.Long(t)
 	r := newReader(t, l)
 	install := readSection(t, guide(l.client), "Install").all(block("sh"))
 	r.terminal(install[0]).exits(0)
 	r.profile = strings.Join(install[1:], "")
-	for _, task := range tasks {
+	for _, task := range slices.Concat(tasks, more) {
 		t.Run(task.heading, func(t *testing.T) {
 			r.t = t
 			task.follow(r, readSection(t, guide(l.client), task.heading))
@@ -175,6 +179,36 @@ func shutDown(r reader, s section) {
 		r.t.Errorf("the leader saved its state with token %d, want %d", leader.token(), term)
 	}
 	r.hold("service")
+}
+
+func stopThread(r reader, s section) {
+	const name = "partition-7"
+	e := r.save(s)
+	start := func() (p program, pressEnter func()) {
+		cmd := r.shell("exec " + e.command)
+		keyboard, err := cmd.StdinPipe()
+		must(r.t, err)
+		return startProgram(r.t, cmd), func() {
+			_, err := keyboard.Write([]byte("\n"))
+			must(r.t, err)
+		}
+	}
+	holder, stopHolder := start()
+	first := holder.token()
+
+	waiter, stopWaiter := start()
+	waiter.await("a wait for "+name, func() bool { return r.get(name).Waiters == 1 })
+	stopWaiter()
+	waiter.exits(0, `\Astopped\n\z`)
+
+	r.run(filepath.Join(bin, "raftlock"), "admin", "force-release", name)
+	holder.await("work with a new token", func() bool {
+		token := r.get(name).Token
+		return token > first && strings.Contains(holder.Log(), fmt.Sprintf("token %d\n", token))
+	})
+	stopHolder()
+	holder.exits(0, e.output...)
+	r.hold(name)
 }
 
 func runTest(r reader, s section) {

@@ -46,10 +46,12 @@ func newReader(t *testing.T, l language) reader {
 }
 
 // terminal types commands into a new terminal.
-func (r reader) terminal(commands string) program {
+func (r reader) terminal(commands string) program { return startProgram(r.t, r.shell(commands)) }
+
+func (r reader) shell(commands string) *exec.Cmd {
 	cmd := exec.Command("bash", "-euo", "pipefail", "-c", strings.NewReplacer(r.edits...).Replace(r.profile+commands))
 	cmd.Dir, cmd.Env = r.dir, append(r.agent.Env(), r.env...)
-	return startProgram(r.t, cmd)
+	return cmd
 }
 
 // save writes a section's example, and runs the commands that prepare it.
