@@ -31,8 +31,8 @@ export class Client implements AsyncDisposable {
   constructor(options?: ClientOptions);
   constructor(options?: ClientOptions, ...rest: unknown[]) {
     checkNoMore('new Client(options)', rest);
-    const { socket, ttlMs, graceMs } = clientOptions(options);
-    this.#session = new Session(socket, ttlMs);
+    const { socket, ttlMs, graceMs, programName } = clientOptions(options);
+    this.#session = new Session(socket, ttlMs, programName);
     this.#works = new Works(this.#session, this.#calls);
     this.#graceMs = graceMs;
   }

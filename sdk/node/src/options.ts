@@ -10,6 +10,8 @@ export interface ClientOptions {
   ttlMs?: number;
   /** How long close() waits for work and for unlocks. The default is 5000. */
   graceMs?: number;
+  /** Shown as the command of this client's locks. Default: OTEL_SERVICE_NAME, else the script's name. '' hides it. */
+  programName?: string;
 }
 
 export interface WaitOptions {
@@ -45,23 +47,24 @@ export interface LeadOptions extends Omit<LockOptions, 'signal' | 'timeoutMs'> {
   signal?: AbortSignal | null;
 }
 
-export function clientOptions(options: ClientOptions | undefined): { socket?: string; ttlMs: number; graceMs: number } {
-  const rule = 'the options of a client are socket, ttlMs and graceMs';
+export function clientOptions(options: ClientOptions | undefined): ClientOptions & { ttlMs: number; graceMs: number } {
+  const rule = 'the options of a client are socket, ttlMs, graceMs and programName';
   // A Map, a URL or a Promise has a tag, and no keys that could be refused.
   const isRecord = typeof options === 'object' && (Object(options)[Symbol.toStringTag] ?? 'Module') === 'Module';
   check(options == null || isRecord, rule, options);
-  const { socket: given, ttlMs, graceMs, ...unknown } = options ?? {};
+  const { socket: given, ttlMs, graceMs, programName, ...unknown } = options ?? {};
   check(Object.keys(unknown).length === 0, rule, options);
   const isTTL = ttlMs == null || (Number.isInteger(ttlMs) && ttlMs >= 200 && ttlMs <= 86_400_000);
   check(isTTL, `ttlMs must be ${Number.isInteger(ttlMs) ? '' : 'a whole number '}from 200 to 86400000`, ttlMs);
   const isGrace = graceMs == null || (typeof graceMs === 'number' && graceMs >= 0 && graceMs < 2 ** 31);
   check(isGrace, 'graceMs must be from 0 to 2147483647', graceMs);
+  check(programName == null || typeof programName === 'string', 'programName must be a string', programName);
   check(given == null || typeof given === 'string', 'socket must be a path', given);
   const socket = (given || process.env.RAFTLOCK_SOCKET || undefined)?.replace(/^unix:(\/\/)?/, '');
   // A longer path does not fit into the address of a socket.
   const isPath = socket === undefined || (socket !== '' && Buffer.byteLength(socket) <= 108);
   check(isPath, 'socket must be a path of 1 to 108 bytes', socket);
-  return { socket, ttlMs: ttlMs ?? 10_000, graceMs: graceMs ?? 5000 };
+  return { socket, ttlMs: ttlMs ?? 10_000, graceMs: graceMs ?? 5000, programName };
 }
 
 export function defaultSocket(): string {

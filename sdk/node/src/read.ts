@@ -28,6 +28,8 @@ export interface Holder {
   agent?: string;
   session?: string;
   permit?: number;
+  /** The first 64 bytes of "command" in its metadata, or else of its client's programName. */
+  command?: string;
 }
 
 type JsonHolder = Omit<Holder, 'token'> & { version: number };
@@ -111,6 +113,6 @@ function toInfo(name: string, lock: NonNullable<Answer['lock']>): LockInfo {
   return { name, ...toHolder(lock), holders: holders.map(toHolder), metadata, shared, revoked, waiters, keptMs };
 }
 
-function toHolder({ owner, version, agent, session, permit }: JsonHolder): Holder {
-  return { owner, token: version, agent, session, permit };
+function toHolder({ owner, version, agent, session, permit, command }: JsonHolder): Holder {
+  return { owner, token: version, agent, session, permit, command };
 }

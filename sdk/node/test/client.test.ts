@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { Client, type LockOptions } from 'raftlock';
+import { startAgent } from 'raftlock/testing';
 import { aborted, block, HASTY, HOUR, PATIENT, raftlock, warningsOf } from './support.js';
 
 test('options reach the agent', async () => {
@@ -129,7 +130,7 @@ test('wrong arguments change nothing', async () => {
   assert.throws(() => new Client({ ttlMs: '5000' } as object), /ttlMs must be a whole number .*, got '5000'/);
   assert.throws(() => new Client({ socket: 7 } as object), /socket must be a path, got 7/);
   assert.throws(() => new Client({ socket: '/a'.repeat(60) }), /socket must be a path of 1 to 108 bytes/);
-  assert.throws(() => new Client({ ttl: 10 } as object), /are socket, ttlMs and graceMs, got { ttl: 10 }/);
+  assert.throws(() => new Client({ ttl: 10 } as object), /are socket, ttlMs, graceMs and programName, got { ttl: 10 }/);
   await using client = new Client(HASTY);
   await using lock = await client.lock('kept');
   for (const name of ['', 'a\n', 'a'.repeat(513), '\ud800', 7, undefined]) {
@@ -193,8 +194,19 @@ test('no argument is ignored in silence', async (t) => {
   );
 });
 
+test('each session has the name of its program', async () => {
+  await using agent = await startAgent();
+  const client = agent.client({ programName: `check\ud800out${'\n'.repeat(9 << 20)}` });
+  for (let i = 0; i < 2; i++) {
+    await client.lock('named', PATIENT);
+    assert.match((await client.get('named', PATIENT))?.holders[0]?.command ?? '', /^check.?out$/);
+    await agent.expire();
+  }
+  assert.throws(() => new Client({ programName: 5 } as object), /programName must be a string, got 5/);
+});
+
 test('null means absent', async () => {
-  await using client = new Client({ socket: null, ttlMs: null } as object);
+  await using client = new Client({ socket: null, ttlMs: null, programName: null } as object);
   const keys = ['signal', 'timeoutMs', 'shared', 'permits', 'priority', 'holdAtLeastMs', 'holdAtMostMs', 'traceparent'];
   const options = { ...Object.fromEntries(keys.map((key) => [key, null])), metadata: { a: 'b', c: null } };
   await using _ = await client.lock('null', options as object);
@@ -296,5 +308,8 @@ test('get waits for the agent, until its timeout, its signal or close', async ()
 test('the options of a client can be a module, as from "import * as options"', async () => {
   const source = 'data:text/javascript,export const ttlMs = 60000';
   await new Client(await import(source)).close();
-  assert.throws(() => new Client(new Map() as object), /the options of a client are socket, ttlMs and graceMs/);
+  assert.throws(
+    () => new Client(new Map() as object),
+    /the options of a client are socket, ttlMs, graceMs and programName/,
+  );
 });

@@ -1,5 +1,6 @@
 """The client against a real agent."""
 
+import asyncio
 import re
 import signal
 import threading
@@ -29,6 +30,20 @@ def test_lock_and_release(client):
     assert not client.get("a").held
     with client.lock("a", timeout=30) as again:
         assert again.token > held._hold.token
+
+
+def test_each_session_has_the_name_of_its_program(client):
+    async def command(name, **options):
+        async with aio.lock(name, timeout=30, **options):
+            return client.get(name).holder.command
+
+    async def commands():
+        async with aio:
+            return [await command("a"), await command("b", ttl=20), await command("c", metadata=own)]
+
+    aio = raftlock.AsyncClient(client._socket, program_name="checkout" + "\n" * (9 << 20))
+    own = {"command": "backup"}
+    assert asyncio.run(commands()) == ["checkout", "checkout", "backup"]
 
 
 def test_names_with_slashes_and_words_of_others(client):

@@ -27,6 +27,7 @@ BAD = {
     "socket": [5, "a\0b"],
     "client": [None, "/run/raftlock.sock"],
     "timeout": TIME,
+    "program_name": TEXT,
     "work": [None, "10.0.0.7:8080"],
     **dict.fromkeys(
         ["ttl", "wait", "expiring", "hold_at_least", "hold_at_most"], (*TIME, -1, math.inf, 10**400)

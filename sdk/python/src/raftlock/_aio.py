@@ -51,8 +51,11 @@ class AsyncClient:
         ttl: float | timedelta = DEFAULT_TTL,
         lease_on_exit: bool = False,
         grace: float | timedelta = DEFAULT_GRACE,
+        program_name: str | None = None,
     ) -> None:
-        self._client = Client(socket, ttl=ttl, lease_on_exit=lease_on_exit, grace=grace)
+        self._client = Client(
+            socket, ttl=ttl, lease_on_exit=lease_on_exit, grace=grace, program_name=program_name
+        )
 
     def lock(
         self,

@@ -31,16 +31,18 @@ class Holder:
     # Who took the lock, and on which agent: "uid:1000@web-1", or "http@web-1" over TCP. Unlike an owner
     # name, the caller cannot choose it. Set by get and locks, also without people=True; "" if not known.
     user: str = field(default="", compare=False)
-    # With people=True: the holder's process id, as its agent sees it. None if not known.
+    # The holder's process id, as its agent sees it. None if not known.
     pid: int | None = field(default=None, compare=False)
     # With people=True: the seconds for which the lock has been held with this token, at least. The
     # time before the last election is not counted. 0 in stale reads.
     held_at_least: float = field(default=0.0, compare=False)
+    # The first 64 bytes of "command" in the request's metadata, or else of its client's program_name.
+    command: str = field(default="", compare=False)
 
 
 @dataclass(frozen=True)
 class Waiter:
-    """Somebody who waits for a lock. session, owner, agent and user are as in Holder."""
+    """Somebody who waits for a lock. session, owner, agent, user and command are as in Holder."""
 
     session: str
     owner: str
@@ -55,7 +57,6 @@ class Waiter:
     waited: float = field(default=0.0, compare=False)
     # As in Holder. Without a session, it is the value of "pid" in the request's metadata.
     pid: int | None = field(default=None, compare=False)
-    # The first 64 bytes of the value of "command" in the request's metadata.
     command: str = field(default="", compare=False)
 
 
@@ -202,6 +203,7 @@ def holder(m: read_pb2.Holder, mode: int) -> Holder:
         user=m.user,
         pid=m.pid or None,
         held_at_least=(m.held_nanos or m.held_at_least_nanos) / SECOND,
+        command=m.command,
     )
 
 

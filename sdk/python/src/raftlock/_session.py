@@ -85,7 +85,14 @@ class Session:
     """Runs a Core. dial opens a stream to the agent, and where names that agent in errors."""
 
     def __init__(
-        self, dial: Callable[[], Rpc], *, ttl: int, clock: Clock, lease_on_exit: bool, where: str
+        self,
+        dial: Callable[[], Rpc],
+        *,
+        ttl: int,
+        clock: Clock,
+        lease_on_exit: bool,
+        where: str,
+        program_name: bytes,
     ) -> None:
         self._mutex = threading.RLock()
         self._sender = Wake(self._mutex)
@@ -103,6 +110,7 @@ class Session:
         )
         self._dial = dial
         self._where = where
+        self._program_name = program_name
         self._lease_on_exit = lease_on_exit
         self._exit_time_left = EXIT_TIMEOUT * SECOND
         # Set if nobody waits for the session's end. The watch thread then tries for one TTL to close it.
@@ -293,6 +301,7 @@ class Session:
             stream.also_wait_for(self._sender.fd)
             with self.mutex:
                 message = self.core.attach(process_key())
+            message.program_name = self._program_name
             stream.send(message)
             while self._send_or_wait(stream, until):
                 for answer in stream.answers():

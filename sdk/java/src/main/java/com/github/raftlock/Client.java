@@ -66,15 +66,29 @@ public final class Client implements AutoCloseable {
   }
 
   Client(String socket, Duration ttl, Duration grace, Clock clock) {
+    this(socket, ttl, grace, clock, null);
+  }
+
+  private Client(String socket, Duration ttl, Duration grace, Clock clock, String programName) {
     this.grace = Duration.ofMillis(LockOptions.millis("the grace", grace, 0, LockOptions.LONGEST));
     String path = socket != null ? socket : System.getenv().getOrDefault("RAFTLOCK_SOCKET", "");
     long ttlMs = LockOptions.millis("the TTL", ttl, 200, Duration.ofHours(24));
-    session = new Session(path.replaceFirst("^unix:(//)?", ""), ttlMs, clock);
+    String name = ProgramName.of(programName);
+    session = new Session(path.replaceFirst("^unix:(//)?", ""), ttlMs, clock, name);
   }
 
   /** Returns another client for the same socket. Closing one does not close the other. */
   public Client withTtl(Duration ttl) {
-    return new Client(session.socket, ttl, grace, session.clock);
+    return new Client(session.socket, ttl, grace, session.clock, session.programName);
+  }
+
+  /**
+   * Returns another client for the same socket, whose locks show this name as their command. By
+   * default that is OTEL_SERVICE_NAME, else the main class or jar. An empty name hides it.
+   */
+  public Client withProgramName(String name) {
+    LockOptions.require(name != null, "the program's name must be a string", null);
+    return new Client(session.socket, Duration.ofMillis(session.ttlMs), grace, session.clock, name);
   }
 
   /**

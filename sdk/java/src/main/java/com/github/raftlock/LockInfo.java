@@ -28,8 +28,15 @@ public record LockInfo(
    * @param owner who it is, such as a user and a host
    * @param agent its agent, or empty if it has no session
    * @param token its fencing token
+   * @param command the first 64 bytes of "command" in its metadata, or else of its {@linkplain
+   *     Client#withProgramName program's name}. It can be empty
    */
-  public record Holder(String owner, String agent, long token) {}
+  public record Holder(String owner, String agent, long token, String command) {
+    /** Creates a holder without a command. */
+    public Holder(String owner, String agent, long token) {
+      this(owner, agent, token, "");
+    }
+  }
 
   /** Returns the first holder's owner. */
   public String owner() {

@@ -103,6 +103,9 @@ final class Reads {
 
   private static LockInfo.Holder holder(Json holder) {
     return new LockInfo.Holder(
-        holder.text("owner", ""), holder.text("agent", ""), holder.number("version"));
+        holder.text("owner", ""),
+        holder.text("agent", ""),
+        holder.number("version"),
+        holder.text("command", ""));
   }
 }

@@ -350,6 +350,14 @@ class ClientTest {
   }
 
   @Test
+  void holderHasTheNameOfItsProgram() throws Exception {
+    try (Client named = client.withProgramName("checkout" + "\n".repeat(9 << 20)).withTtl(HOUR)) {
+      named.lock("named", options());
+      assertEquals("checkout", client.get("named").orElseThrow().holders().getFirst().command());
+    }
+  }
+
+  @Test
   void minimumTimeCanBeOneYear() throws Exception {
     client.lock("yearly", options().holdAtLeast(Duration.ofDays(366))).close();
     assertTrue(client.tryLock("yearly", options()).isEmpty());
