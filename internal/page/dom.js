@@ -14,7 +14,7 @@ const turning = /[\u202a-\u202e\u2066-\u2069]/g;
 
 // Sets an element's text, but only if it has changed, so that screen readers do not repeat it.
 export function write(e, text) {
-  const plain = text.replace(turning, '\ufffd');
+  const plain = String(text).replace(turning, '\ufffd');
   if (e.textContent !== plain) e.textContent = plain;
 }
 

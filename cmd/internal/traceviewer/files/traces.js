@@ -1,6 +1,6 @@
 // Draws the slow acquires that raftlock trace has received.
 
-import { $, make, write, short, clock } from './dom.js';
+import { $, make, write, clock } from './dom.js';
 
 const pause = 1000; // polling interval in milliseconds
 
@@ -56,7 +56,7 @@ function drawList() {
 }
 
 function drawHolder(h, all) {
-  const e = make('li', '', h.token ? `${h.who}, token ${short(h.token)}` : h.who);
+  const e = make('li', '', h.token ? `${h.who}, token ${h.token}` : h.who);
   e.title = `${h.who} had the lock for ${time(h.to - h.from)}`;
   if (h.token) e.title += `, with token ${h.token}`;
   place(e, h.from, h.to - h.from, all);
