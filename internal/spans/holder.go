@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// textMax is how many characters are shown of a program's name, a root span's name or an error.
+// textMax is how many characters are shown of the name of a program or a root span.
 const textMax = 80
 
 // Holder is what spans say about one hold of a lock. Any field may be empty, and the texts are untrusted.

@@ -53,25 +53,14 @@ trace ab; 2 of 4 steps took under 1% of the time, and only the web page has them
 }
 
 func TestQuickStepsAreFolded(t *testing.T) {
-	failed := span("n1", "e", "c2", "append", 30, 31)
-	failed.ScopeSpans[0].Spans[0].Status = &otlp.Status{Code: otlp.Status_STATUS_CODE_ERROR, Message: "disk full"}
 	tree := Trees([]*otlp.ResourceSpans{
 		span("n1", "s", "", "serve", 0, 1000),
 		span("n1", "a", "s", "just under", 0, 9), span("n1", "b", "s", "a hundredth", 10, 20),
-		span("n1", "f", "s", "above the error", 29, 32), span("n1", "c1", "f", "before it", 29, 30), span("n1", "c2", "f", "commit", 30, 31), failed,
-		span("n1", "c3", "f", "after it", 31, 32), span("n1", "w", "s", "wait", 40, 41), span("n1", "x", "w", "below the cause", 40, 41),
 	})[0]
-	var shown []string
-	for _, x := range tree.FoldedSteps() {
-		if !x.Folded {
-			shown = append(shown, x.Name)
+	for _, x := range tree.Steps() {
+		if x.Folded != (x.Name == "just under") {
+			t.Errorf("%s: folded is %v", x.Name, x.Folded)
 		}
-	}
-	if got, want := strings.Join(shown, ", "), "serve, a hundredth, above the error, commit, append, wait"; got != want {
-		t.Errorf("shown: %s; want %s", got, want)
-	}
-	if text := strings.Join(tree.Lines(), "\n"); !strings.Contains(text, "; failed: disk full") || !strings.Contains(text, "4 of 10 steps") {
-		t.Error(text)
 	}
 }
 

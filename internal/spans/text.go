@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 )
 
 // barWidth is the width of the bar that shows when a span began and ended.
@@ -87,9 +85,7 @@ type Step struct {
 	Process string `json:"process"`
 	// Holder names who had the lock when the step began, if the span records that.
 	Holder string `json:"holder"`
-	// Error says why the step failed. It is empty if it did not.
-	Error string `json:"error"`
-	// Folded marks a step that is too quick to show at first. Only FoldedSteps sets it.
+	// Folded marks a step that took under a hundredth of the time.
 	Folded bool `json:"folded"`
 	// Depth is the nesting level: 0 for the root span, 1 for its children, and so on.
 	Depth int `json:"depth"`
@@ -104,8 +100,8 @@ func (s *Span) Steps() []Step {
 	var add func(x *Span, depth int, from time.Duration)
 	add = func(x *Span, depth int, from time.Duration) {
 		steps = append(steps, Step{
-			Name: x.GetName(), Means: meanings[x.GetName()], Process: x.Process, Holder: x.Holder().String(), Error: x.failure(),
-			Depth: depth, From: from, Took: x.Took(),
+			Name: x.GetName(), Means: meanings[x.GetName()], Process: x.Process, Holder: x.Holder().String(),
+			Folded: x.Took() < s.Took()/100, Depth: depth, From: from, Took: x.Took(),
 		})
 		for _, b := range x.Below {
 			offset := b.Began() - x.Began()
@@ -119,35 +115,11 @@ func (s *Span) Steps() []Step {
 	return steps
 }
 
-// failure returns the span's error, or "" if it has none.
-func (s *Span) failure() string {
-	if s.GetStatus().GetCode() != otlp.Status_STATUS_CODE_ERROR {
-		return ""
-	}
-	return shortened(cmp.Or(s.GetStatus().GetMessage(), "no reason given"))
-}
-
-// FoldedSteps is like Steps, and marks those that took under a hundredth of the time. It never marks an error,
-// one of the Causes, or a step above an unmarked one.
-func (s *Span) FoldedSteps() []Step {
-	steps, causes := s.Steps(), s.Causes()
-	shownDepth := 0 // of the next step that is shown
-	for i, x := range slices.Backward(steps) {
-		isCause := slices.ContainsFunc(causes, func(c Cause) bool { return c.Span == x.Name })
-		if i > 0 && x.Took < s.Took()/100 && x.Error == "" && !isCause && x.Depth >= shownDepth {
-			steps[i].Folded = true
-		} else {
-			shownDepth = x.Depth
-		}
-	}
-	return steps
-}
-
 // Lines formats a span tree, with one line for each step that is not folded. The names are untrusted, so the
 // caller must replace unprintable characters.
 func (s *Span) Lines() []string {
 	lines, folded := []string{}, 0
-	for _, x := range s.FoldedSteps() {
+	for _, x := range s.Steps() {
 		if x.Folded {
 			folded++
 			continue
@@ -161,9 +133,6 @@ func (s *Span) Lines() []string {
 			if x.Name == "wait" {
 				text += " at first"
 			}
-		}
-		if x.Error != "" {
-			text += "; failed: " + x.Error
 		}
 		lines = append(lines, fmt.Sprintf("%10s |%s| %-10s %s", durationText(x.Took), bar(x, s.Took()), x.Process, text))
 	}

@@ -25,13 +25,10 @@ func TestPageInBrowser(t *testing.T) {
 	data := waited("ann", "n2", 10, 30, "9", "holder.token", "7", "holder.owner", "ben", "holder.agent", "n1", "holder.command", "<i>shop")
 	scope := data.ResourceSpans[0].ScopeSpans[0]
 	scope.Spans = append(scope.Spans, &otlp.Span{TraceId: []byte("ann"), SpanId: []byte("x"), ParentSpanId: []byte("w"), Name: "a quick step",
-		StartTimeUnixNano: scope.Spans[0].StartTimeUnixNano, EndTimeUnixNano: scope.Spans[0].StartTimeUnixNano + 1},
-		&otlp.Span{TraceId: []byte("ann"), SpanId: []byte("y"), ParentSpanId: []byte("w"), Name: "a quick failure",
-			Status: &otlp.Status{Code: otlp.Status_STATUS_CODE_ERROR, Message: "<b>no leader"}})
+		StartTimeUnixNano: scope.Spans[0].StartTimeUnixNano, EndTimeUnixNano: scope.Spans[0].StartTimeUnixNano + 1})
 	s.add(data, time.Now())
 	p.Sees("#summary", "For 20.00\u00a0s, the acquire waited behind <i>shop (on n1, token 7). The lock was granted after 20.00\u00a0s.")
 	p.Sees("#holders", "<i>shop, token 7")
-	p.Sees("#steps", "failed: <b>no leader")
 	p.Click("Show 1 quick step")
 	p.Sees("#steps", "a quick step")
 	p.Click("Hide quick steps")

@@ -40,7 +40,7 @@ func (r *receiver) drawings() []drawing {
 		blockers := r.blockersOf(s)
 		d := drawing{
 			ID: hex.EncodeToString(s.GetSpanId()), Trace: hex.EncodeToString(s.GetTraceId()), Ended: time.Unix(0, int64(s.GetEndTimeUnixNano())),
-			Lock: s.Lock(), Outcome: s.Outcome(), Took: s.Took(), Steps: s.FoldedSteps(), Holders: r.holdings(blockers.holders, s.Took()),
+			Lock: s.Lock(), Outcome: s.Outcome(), Took: s.Took(), Steps: s.Steps(), Holders: r.holdings(blockers.holders, s.Took()),
 			Causes: s.Causes(), Waited: s.Waited(), Behind: r.describe(blockers),
 		}
 		all = append(all, d)

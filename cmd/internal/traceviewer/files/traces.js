@@ -67,7 +67,6 @@ function drawStep(s, all) {
   const e = make('li', s.name === 'wait' ? 'waits' : '');
   const what = make('span', 'what', s.means || s.name);
   what.append(make('span', 'soft', ` ${s.means ? `${s.name}, ` : ''}at ${s.process}`));
-  if (s.error) what.append(make('strong', '', ` failed: ${s.error}`));
   what.style.paddingLeft = `${Math.min(s.depth, 6) * 18}px`;
   const line = make('div', 'line');
   const bar = make('div', 'bar');
