@@ -69,6 +69,23 @@ func TestPartitionsWithoutGuard(t *testing.T) {
 	}
 }
 
+func TestPartitionsLeaveAWorkerThatHangs(t *testing.T) {
+	needs.Only(t, "agents")
+	t.Parallel()
+	s := startService(t, devagent.Start(t, bin))
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	devagent.Must(t, err)
+	defer func() { _ = silent.Close() }()
+	b := devagent.Run(t, s.command("--address", silent.Addr().String(), "--ttl", longTTL, "worker", "b"))
+	call, err := silent.Accept() // which gets no answer
+	devagent.Must(t, err)
+	defer func() { _ = call.Close() }()
+
+	s.worker("a", longTTL)
+	s.terminate(b)
+	s.awaitShares("a")
+}
+
 func TestPartitionsOutlastTheAgent(t *testing.T) {
 	needs.Only(t, "agents")
 	t.Parallel()

@@ -23,6 +23,7 @@ import (
 	"github.com/raftlock/raftlock/sdk/go/election"
 )
 
+// Give each service its own lock names. Every lock below memberPrefix counts as a worker, and gets partitions.
 const (
 	partitions    = 64
 	memberPrefix  = "examples/member/"
@@ -60,7 +61,7 @@ func work(name string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = client.Close() }()
+	defer func() { _ = client.Close() }() // waits up to 5 s for the records in progress
 	return election.New(client, nil, memberPrefix+name).Run(ctx, "", worker{client, name}.share)
 }
 
@@ -69,18 +70,13 @@ type worker struct {
 	name   string
 }
 
-// share watches the members, and runs the partitions that fall to this one.
+// share watches the members, and runs the partitions that fall to this one. It does not wait for them to stop:
+// each has its own lock, and a slow one must not keep the others from moving.
 func (w worker) share(ctx context.Context, member *raftlock.Lock) error {
-	var running sync.WaitGroup
-	defer running.Wait()
-	ctx, stopAll := context.WithCancel(ctx)
-	defer stopAll()
 	members, complete := map[string]bool{}, false
 	var stop [partitions]context.CancelFunc
 	for change, err := range w.client.Watch(ctx, raftlock.WatchFilter{Prefix: memberPrefix}) {
 		switch {
-		case ctx.Err() != nil:
-			return nil
 		case err != nil:
 			return err
 		case change.What == raftlock.Taken:
@@ -99,7 +95,7 @@ func (w worker) share(ctx context.Context, member *raftlock.Lock) error {
 			if mine := owner(p, members) == member.Name(); mine && stop[p] == nil {
 				ctx, cancel := context.WithCancel(ctx)
 				stop[p] = cancel
-				running.Go(func() { w.hold(ctx, p) })
+				go w.hold(ctx, p)
 			} else if !mine && stop[p] != nil {
 				stop[p]()
 				stop[p] = nil
@@ -151,7 +147,7 @@ func (w worker) consume(ctx context.Context, p int, lock *raftlock.Lock) error {
 	err = store.Call("Store.Fenced", c, &c.Record) // the read is fenced too, which shuts the former owner out
 	for err == nil && ctx.Err() == nil {
 		c.Record++
-		time.Sleep(100 * time.Millisecond) // your work on that record
+		time.Sleep(100 * time.Millisecond) // your work on that record, with a timeout
 		err = store.Call("Store.Fenced", c, nil)
 	}
 	return err
