@@ -45,11 +45,11 @@ func (l *Leadership) peek() (queue []queued, full bool) {
 	return l.queue, l.fillsEntry()
 }
 
-// allPatient reports whether every command would only join a lock's wait queue. The state lacks the
-// rounds in flight, which can only cost time.
+// allPatient reports whether every command would only join a lock's wait queue, or name a program: a name
+// is followed by an acquire, whose entry it shares. The state lacks the rounds in flight, which can only cost time.
 func (l *Leadership) allPatient(queue []queued) (all bool) {
 	l.node.machine.inspect(func(s *fsm.State) {
-		all = !slices.ContainsFunc(queue, func(q queued) bool { return !s.JoinsQueue(q.Command) })
+		all = !slices.ContainsFunc(queue, func(q queued) bool { return !s.JoinsQueue(q.Command) && q.Command.GetSetProgram() == nil })
 	})
 	return all
 }

@@ -11,11 +11,16 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// named sends a command with a program's name beside it.
-func (s *sidecar) named(c *command.Command, program string) *command.Result {
+// postNamed sends a command with a program's name beside it, and returns its id.
+func (s *sidecar) postNamed(c *command.Command, program string) uint64 {
 	s.lastID++
 	s.up <- []*link.Up{{Frame: &linkpb.Up_Propose{Propose: &linkpb.Propose{Id: s.lastID, Command: c, Program: program}}}}
-	return s.result(s.lastID)
+	return s.lastID
+}
+
+// named is postNamed, but waits for the result.
+func (s *sidecar) named(c *command.Command, program string) *command.Result {
+	return s.result(s.postNamed(c, program))
 }
 
 // A name that cannot be stored costs nobody a lock.
@@ -70,6 +75,45 @@ func TestTenantNamesOnlyItsSessions(t *testing.T) {
 		shop.named(s.acquire("both/y"), "forged")
 		if got := bank.ask(get("both/x")).Locks[0].Command; got != "" {
 			t.Errorf("another tenant has named the session %q", got)
+		}
+	})
+}
+
+// The agent sends the name again after each refusal, and a tenant's may send it with any command.
+func TestProgramIsLoggedOnce(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		v.apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: command.VersionProgram}}})
+		slow := tenant("shop")
+		slow.Quotas.RequestsPerSecond = 1
+		shop := v.connect(slow, "a")
+		s := shop.open(idOf("s"))
+		var last *command.Result
+		for i := range 20 {
+			last = shop.named(s.acquire(fmt.Sprint("shop/", i)), "checkout")
+		}
+		if last.Code != command.Code_CODE_RATE_LIMITED {
+			t.Errorf("the last acquire is answered %v", last)
+		}
+		if n := strings.Count(v.log(), "checkout"); n != 1 {
+			t.Errorf("the log has the name %d times", n)
+		}
+	})
+}
+
+// A name does not hurry its acquire, which waits for the holder's release (decision 0011).
+func TestProgramNeedsNoEntryOfItsOwn(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		v.apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: command.VersionProgram}}})
+		a := v.host("a")
+		holder, waiter := a.open(idOf("holder")), a.open(idOf("waiter"))
+		hold := a.ok(holder.acquire("x")).Standings[0]
+		before := v.node.StaleView().Index()
+		a.postNamed(waiter.acquire("x"), "checkout")
+		synctest.Wait()
+		a.ok(holder.release(hold))
+		view := v.node.StaleView()
+		if l, _ := view.Get("x"); l.Command != "checkout" || view.Index() != before+1 {
+			t.Errorf("the lock has gone to %q in %d entries", l.Command, view.Index()-before)
 		}
 	})
 }
