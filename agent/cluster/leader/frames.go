@@ -135,7 +135,9 @@ func (d *downlink) proposeFor(p *linkpb.Propose) bool {
 		d.Send(proposedFrame(&linkpb.Proposed{Id: p.Id, Outcome: linkpb.Proposed_OUTCOME_APPLIED, Result: r}))
 		return true
 	}
-	d.proposeProgram(c, p.Program)
+	if err := d.proposeProgram(c, p.Program); err != nil {
+		return d.notQueued(p, err) // the acquire must not pass without the name, which the agent would not send again
+	}
 	var t *traced
 	arrived := time.Now()
 	proposal, undo, ok := d.filter.Reserve(consensus.Proposal{
@@ -158,9 +160,14 @@ func (d *downlink) proposeFor(p *linkpb.Propose) bool {
 		undo()
 		d.leader.forgetRelease(c)
 		t.end(nil, err)
+		return d.notQueued(p, err)
 	}
+	return true
+}
+
+// notQueued answers a proposal that the queue has not taken. It returns false if the link must end.
+func (d *downlink) notQueued(p *linkpb.Propose, err error) bool {
 	switch {
-	case err == nil:
 	case errors.Is(err, consensus.ErrQueueFull):
 		d.Send(proposedFrame(&linkpb.Proposed{Id: p.Id, Outcome: linkpb.Proposed_OUTCOME_QUEUE_FULL}))
 	case errors.Is(err, consensus.ErrTooLarge):

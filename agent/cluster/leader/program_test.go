@@ -3,11 +3,14 @@ package leader
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/agent/link/linkpb"
+	"github.com/raftlock/raftlock/consensus"
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
@@ -114,6 +117,44 @@ func TestProgramNeedsNoEntryOfItsOwn(t *testing.T) {
 		view := v.node.StaleView()
 		if l, _ := view.Get("x"); l.Command != "checkout" || view.Index() != before+1 {
 			t.Errorf("the lock has gone to %q in %d entries", l.Command, view.Index()-before)
+		}
+	})
+}
+
+// draining lets a stalled leader empty its queue just before an acquire arrives there.
+type draining struct {
+	trusted
+	resume func()
+}
+
+func (f draining) Reserve(p consensus.Proposal, frame *linkpb.Propose) (consensus.Proposal, func(), bool) {
+	if command.AcquireOf(p.Command) != nil {
+		f.resume()
+		time.Sleep(10 * time.Millisecond)
+	}
+	return f.trusted.Reserve(p, frame)
+}
+
+// The agent stops sending the name once an acquire is applied.
+func TestAcquireDoesNotPassWithoutItsProgram(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		upgrade := &command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: command.VersionProgram}}}
+		v.apply(upgrade)
+		a := v.host("a")
+		s := a.open(idOf("s"))
+		resume := sync.OnceFunc(v.stall())
+		defer resume()
+		for v.leader.leadership.Propose(consensus.Proposal{Command: upgrade, Done: func(*command.Result, error) {}}) == nil {
+		}
+		synctest.Wait()
+		v.leader.mu.Lock()
+		v.leader.links[a.hello.Incarnation].filter = draining{resume: resume}
+		v.leader.mu.Unlock()
+		asked := a.postNamed(s.acquire("x"), "checkout")
+		time.Sleep(20 * time.Millisecond)
+		answer := a.await(func(f *link.Down) bool { return f.GetProposed().GetId() == asked }).GetProposed()
+		if answer.Outcome != linkpb.Proposed_OUTCOME_QUEUE_FULL {
+			t.Errorf("the acquire is answered %v", answer)
 		}
 	})
 }
