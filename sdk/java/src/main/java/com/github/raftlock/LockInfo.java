@@ -31,12 +31,7 @@ public record LockInfo(
    * @param command the first 64 bytes of "command" in its metadata, or else of its {@linkplain
    *     Client#withProgramName program's name}. It can be empty
    */
-  public record Holder(String owner, String agent, long token, String command) {
-    /** Creates a holder without a command. */
-    public Holder(String owner, String agent, long token) {
-      this(owner, agent, token, "");
-    }
-  }
+  public record Holder(String owner, String agent, long token, String command) {}
 
   /** Returns the first holder's owner. */
   public String owner() {
