@@ -433,7 +433,7 @@ components:
         shared: {type: boolean}
         permit: &permit {type: integer, description: "The number of the holder's permit, from 0."}
     LockDetails:
-      description: If a lock has several holders, the fields besides `holders` describe the first.
+      description: If a lock has several holders, the fields besides `holders` describe one of them.
       allOf:
         - $ref: "#/components/schemas/Lock"
         - type: object
@@ -453,6 +453,7 @@ components:
             kept:
               $ref: "#/components/schemas/Seconds"
               description: How long an unused lock stays taken, at most, for `hold_at_least`.
+            holder_count: {type: integer, description: "The number of holders, if there are several. With `people=true`, a list has only 10 of them."}
             holders:
               description: Up to 1000 holders, if there are several or with `people=true`.
               type: array

@@ -38,7 +38,6 @@ func TestFieldsReachJSON(t *testing.T) {
 	}
 	checkFields(t, see, map[string][]string{
 		"it is for the history, which is read in another way": {"Change.unix_nanos", "WatchResponse.since_unix_nanos"},
-		"JSON lists the holders instead of counting them":     {"LockInfo.holders"},
 		"/cluster/info has only the members, the quorum and the findings; raftlock status and the metrics have the rest": {
 			"Node.cpu_delay_nanos", "Node.disk_delay_nanos", "Node.machine", "Node.not_counted", "Node.prefer_leader", "Node.slow",
 			"Node.state_max_bytes", "Node.version", "Node.zone",

@@ -62,6 +62,8 @@ type readLock struct {
 	Metadata  map[string]string `json:"metadata"`
 	// Kept is the rest of the minimum time of a lock whose holder is gone.
 	Kept string `json:"kept,omitempty"`
+	// HolderCount is how many holders there are, if several. Holders may list fewer.
+	HolderCount uint64 `json:"holder_count,omitempty"`
 	// Holders is set for shared locks and locks with permits. With people=true, Holders and Queue
 	// are set for every lock.
 	Holders []lockHolder `json:"holders,omitempty"`
@@ -117,6 +119,9 @@ func (h *Handler) readLock(l *api.LockInfo) readLock {
 	}
 	if out.Metadata == nil {
 		out.Metadata = map[string]string{}
+	}
+	if l.GetHolders() > 1 {
+		out.HolderCount = l.GetHolders()
 	}
 	out.Kept = durationOrEmpty(l.GetKeptNanos())
 	for _, h := range l.GetHeldBy() {
