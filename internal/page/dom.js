@@ -18,6 +18,12 @@ export function write(e, text) {
   if (e.textContent !== plain) e.textContent = plain;
 }
 
+// Replaces an element's children, but only if their text has changed, so that a selection stays.
+export function fill(e, children) {
+  const text = (all) => [...all].map((child) => child.textContent).join('\n');
+  if (text(children) !== text(e.children)) e.replaceChildren(...children);
+}
+
 // Shortens a long token to its last four digits, which are enough to compare tokens. Tokens have 16
 // digits after a restart of the whole cluster.
 export function short(token) {
@@ -36,9 +42,8 @@ export function trouble(text) {
 const againAfter = 3000; // milliseconds
 
 // Reads server-sent events, but only while the tab is visible: a browser allows six connections per
-// origin across all tabs. Each new stream starts from the beginning. An interrupted stream resumes
-// after the last event if resumes() returns true.
-export function listen(address, { begins, receives, resumes, fails }) {
+// origin across all tabs. Each new stream starts from the beginning, also after an interruption.
+export function listen(address, { begins, receives, fails }) {
   let events = null;
   const close = () => {
     events?.close();
@@ -51,7 +56,6 @@ export function listen(address, { begins, receives, resumes, fails }) {
     events.onmessage = (message) => receives(JSON.parse(message.data), message.lastEventId);
     events.onerror = () => {
       fails?.();
-      if (events.readyState !== EventSource.CLOSED && resumes?.()) return; // the browser connects again by itself
       close();
       setTimeout(open, againAfter);
     };

@@ -4,12 +4,15 @@ import (
 	"context"
 	"fmt"
 	"net/http/httptest"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/tests/helpers/browser"
@@ -21,7 +24,53 @@ const evil = `<img src=x onerror=document.title='broken'>`
 // busy is an API with 10,000 locks. The last one has a strange name, and somebody waits for it.
 type busy struct {
 	api.UnimplementedRaftLockServer
+	*feed
+}
+
+// feed has the changes that a test makes while the page is open, and their history.
+type feed struct {
 	news chan *api.Change
+	mu   sync.Mutex
+	past []*api.Change // the oldest first
+}
+
+func newFeed(past ...*api.Change) *feed { return &feed{news: make(chan *api.Change), past: past} }
+
+// record adds a change to the history. Each happens a second after the one before, from noon on.
+func (f *feed) record(c *api.Change) *api.Change {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	c = proto.CloneOf(c)
+	c.Position = &api.Position{Index: uint64(len(f.past) + 1), Number: 1}
+	past := proto.CloneOf(c)
+	past.UnixNanos = noon.Add(time.Duration(c.Position.Index) * time.Second).UnixNano()
+	f.past = append(f.past, past)
+	return c
+}
+
+// watch sends the history, or else the locks that are held and then the news. A nil change drops the connection.
+func (f *feed) watch(q *api.WatchRequest, to api.RaftLock_WatchServer, held []*api.Change) error {
+	f.mu.Lock()
+	past := slices.Clone(f.past)
+	f.mu.Unlock()
+	if q.History {
+		past = past[:q.After.Index]
+		slices.Reverse(past)
+		return to.Send(&api.WatchResponse{Changes: past, SinceUnixNanos: new(noon.UnixNano())})
+	}
+	err := to.Send(&api.WatchResponse{Changes: held, Position: &api.Position{Index: uint64(len(past)), Number: 1}})
+	for err == nil {
+		select {
+		case c := <-f.news:
+			if c == nil {
+				return nil
+			}
+			err = to.Send(&api.WatchResponse{Changes: []*api.Change{f.record(c)}})
+		case <-to.Context().Done():
+			return nil
+		}
+	}
+	return err
 }
 
 const locksHeld = 10_000
@@ -45,7 +94,7 @@ func (busy) List(_ context.Context, q *api.ListRequest) (*api.ListResponse, erro
 		return &api.ListResponse{Locks: []*api.LockInfo{{Name: "orders/05555", Held: true, Holder: holder, HeldBy: []*api.Holder{holder}}}}, nil
 	}
 	if !q.Contested {
-		if q.After != evil { // a search must begin at the lock whose user it lacks, not read all locks
+		if q.People || q.After > evil { // only a search finds the user
 			return &api.ListResponse{}, nil
 		}
 		return &api.ListResponse{Locks: []*api.LockInfo{{Name: plainLock, Held: true, Holder: &api.Holder{Owner: "dia", Token: 1, User: "uid:77@n1"}}}}, nil
@@ -58,61 +107,67 @@ func (busy) List(_ context.Context, q *api.ListRequest) (*api.ListResponse, erro
 }
 
 func (b busy) Watch(q *api.WatchRequest, to api.RaftLock_WatchServer) error {
-	if q.History {
-		past := []*api.Change{taken(fmt.Sprint("up to ", q.After.Index), 2, 1), taken("oldest", 1, 1)}
-		return to.Send(&api.WatchResponse{Changes: past, SinceUnixNanos: new(noon.UnixNano())})
-	}
 	var all []*api.Change
 	for i := range uint64(locksHeld - 1) {
 		all = append(all, taken(fmt.Sprintf("orders/%05d", i), i+1, 0))
 	}
 	strange := taken(evil, 1e15, 0) // tokens are as high after a restart of most voters
 	strange.Holder.Owner = evil
-	if err := to.Send(&api.WatchResponse{Changes: append(all, strange), Position: &api.Position{Index: 1}}); err != nil {
-		return err
-	}
-	for {
-		select {
-		case c := <-b.news:
-			if err := to.Send(&api.WatchResponse{Changes: []*api.Change{c}}); err != nil {
-				return err
-			}
-		case <-to.Context().Done():
-			return nil
-		}
-	}
+	return b.watch(q, to, append(all, strange))
 }
 
-func openPage(t *testing.T, of api.RaftLockServer) *browser.Page {
-	t.Helper()
+// servePage returns the address of a page.
+func servePage(t *testing.T, of api.RaftLockServer) string {
 	c := config(&fake{})
 	c.API, c.TCP, c.Latency = of, true, func() []Minute {
-		return []Minute{{Count: 0}, {Count: 100, Median: 0.002, Slow: 0.3}}
+		return []Minute{{Count: 0}, {Start: noon, Count: 100, Median: 0.002, Slow: 0.3}}
 	}
 	server := httptest.NewServer(New(c))
 	t.Cleanup(server.Close)
-	return browser.Open(t, server.URL)
+	return server.URL
 }
 
-// A person looks at the page in a real browser: with the mouse, and without.
+// A person looks at several agents' pages in one real browser.
 func TestPageInBrowser(t *testing.T) {
 	browser.Needed(t)
-	b := busy{news: make(chan *api.Change)}
-	p := openPage(t, b)
+	t.Setenv("TZ", "UTC") // for the browser
+	b := busy{feed: newFeed(taken("oldest", 1, 1), taken("older", 2, 2))}
+	c := crowded{busy{feed: newFeed()}}
+	d := dropping{busy{feed: newFeed()}, new(atomic.Bool), new(atomic.Bool)}
+	f := freezing{busy{feed: newFeed()}, new(atomic.Bool)}
+	visits := []struct {
+		address string
+		look    func(*testing.T, *browser.Page)
+	}{
+		{servePage(t, b), b.look}, {servePage(t, c), c.look}, {servePage(t, d), d.look}, {servePage(t, f), f.look},
+	}
+	p := browser.Open(t, "about:blank") // after the servers, which end only when the browser has
+	for _, v := range visits {
+		p.Visit(v.address)
+		v.look(t, p)
+	}
+	checkHoldsOfSharedLocks(t, p)
+}
 
+func search(p *browser.Page, text string) {
+	p.Read(fmt.Sprintf(`{ const e = document.getElementById("search"); e.value = %q; e.oninput(); }`, text), new(any))
+}
+
+// look uses the page with the mouse, and without.
+func (b busy) look(t *testing.T, p *browser.Page) {
 	p.Sees("h1", "1 of 3 voters missing: n3.")
 	p.Sees("#detail", "n1 leads. Locks work. If one more voter fails, nobody gets a lock.")
 	p.Sees("#agents", "leader, east")
 	p.Sees("#agents", "on "+evil)
 	p.Sees("#agents li.missing", "n3\nmissing")
-	p.Sees("#speed", "Half of the requests for locks are answered within 2 ms")
+	p.Sees("#speed", "12:00:00, half of the requests for locks were answered within 2 ms")
 	p.Sees("#waits", evil+" on f1, for 1 min") // the strange owner
 	p.Sees("#waits", "ben on n1, pid 4711 (pay)")
 	p.Sees("#locks-title", "10,000")
 	p.Sees("#locks", evil) // it is sorted before all others
 	p.Picture(390, 844, false)
-	p.Until(`document.documentElement.scrollWidth <= 390`)                                                                                           // despite the long name of a machine
-	p.Until(`[...document.querySelectorAll("#rows .token")].some((e) => e.textContent === "…0000" && e.offsetWidth <= e.parentElement.clientWidth)`) // not cut off
+	p.Until(`document.documentElement.scrollWidth <= 390`)                                                                                                      // despite the long name of a machine
+	p.Until(`[...document.querySelectorAll("#rows .token")].some((e) => e.textContent === "1000000000000000" && e.offsetWidth <= e.parentElement.clientWidth)`) // not cut off
 	p.Picture(1280, 900, false)
 
 	// Something changes.
@@ -120,20 +175,17 @@ func TestPageInBrowser(t *testing.T) {
 	p.Sees("#events", "payroll: uid:1000 on n1 has it")
 	p.Sees("#locks-title", "10,001")
 	p.Sees("#reach", "What happened before is not known.")
-	p.Until(`[...document.querySelectorAll("#events span")].map((e) => e.textContent.split(":")[0]).join() === "payroll,up to 1,oldest"`)
+	p.Until(`[...document.querySelectorAll("#events span")].map((e) => e.textContent.split(":")[0]).join() === "payroll,older,oldest"`)
 
 	// A search finds waiters and users, and a narrow page shows the whole name.
 	plain := taken(plainLock, 1, 3)
 	plain.Holder = &api.Holder{Owner: "dia", Token: 1}
 	b.news <- plain
-	search := func(text string) {
-		p.Read(fmt.Sprintf(`{ const e = document.getElementById("search"); e.value = %q; e.oninput(); }`, text), new(any))
-	}
-	search("cho")
-	p.Sees("#rows", "waiting: cho on n2")
-	search("orders/05555")
+	search(p, "cho")
+	p.Sees("#waits", "cho on n2")
+	search(p, "orders/05555")
 	p.Sees("#rows", ", pid 812 ("+evil+")")
-	search("uid:77")
+	search(p, "uid:77")
 	p.Sees("#rows", "dia (uid:77@n1)")
 	p.Picture(390, 844, false)
 	p.Until(`[...document.querySelectorAll("#rows .lock, #rows .holder")].every((e) => e.scrollWidth <= e.clientWidth)`)
@@ -146,12 +198,12 @@ func TestPageInBrowser(t *testing.T) {
 		await lookUp();
 		const begin = performance.now();
 		await lookUp();
-		return performance.getEntriesByType("resource").filter((e) => e.startTime >= begin && e.name.includes("limit=") && e.name.includes("after=")).length;
+		return performance.getEntriesByType("resource").filter((e) => e.startTime >= begin && e.name.includes("limit=") && !e.name.includes("people=")).length;
 	})`, &asked)
 	if asked != 0 {
 		t.Errorf("a search has asked for users %d more times", asked)
 	}
-	search("")
+	search(p, "")
 
 	// The end of a hold names its holder, because others may still hold the lock.
 	end := func(what api.Change_What) {
@@ -161,6 +213,7 @@ func TestPageInBrowser(t *testing.T) {
 	p.Sees("#events", "eu: dia released it")
 	b.news <- plain
 	end(api.Change_WHAT_KEPT)
+	plain = &api.Change{Holder: &api.Holder{Owner: "dia", Token: 1, Process: api.Process_PROCESS_GONE}}
 	end(api.Change_WHAT_FREED)
 	p.Sees("#events", "eu: the minimum time of dia is over")
 
@@ -208,61 +261,109 @@ func TestPageInBrowser(t *testing.T) {
 	}
 }
 
-// interrupted is an API that ends its first watch before it has listed all locks. One of those that
-// it has listed is free when the page asks again.
-type interrupted struct {
-	busy
-	begun *atomic.Bool
+// crowded is an API with 13 contested locks. Seven readers share the first one, and the second has more
+// holders than a list names. The last one is revoked.
+type crowded struct{ busy }
+
+func (crowded) locks(people int) (all []*api.LockInfo) {
+	for i := range 13 {
+		l := &api.LockInfo{Name: fmt.Sprintf("job/%02d", i+1), Held: true, Holders: 1, Waiters: 1, Revoked: i == 12}
+		if i < 2 {
+			l.Mode, l.Holders = api.Mode_MODE_SHARED, uint64(7+5*i)
+		}
+		for k := range min(int(l.Holders), people) {
+			l.HeldBy = append(l.HeldBy, &api.Holder{Owner: "ann", Agent: "n1", Session: []byte{byte(k)}, Token: uint64(i + 1), Pid: int32(100*i + k + 1)})
+		}
+		l.Holder, l.Queue = l.HeldBy[0], []*api.Waiter{{Owner: fmt.Sprint("writer ", i+1)}}
+		all = append(all, l)
+	}
+	return all
 }
 
-func (i interrupted) Watch(_ *api.WatchRequest, to api.RaftLock_WatchServer) error {
-	if i.begun.CompareAndSwap(false, true) {
+func (c crowded) List(_ context.Context, q *api.ListRequest) (*api.ListResponse, error) {
+	out := &api.ListResponse{Locks: slices.DeleteFunc(c.locks(10), func(l *api.LockInfo) bool { return l.Name <= q.After })}
+	if q.Limit > 0 && len(out.Locks) > int(q.Limit) {
+		out.Locks, out.Next = out.Locks[:q.Limit], out.Locks[q.Limit-1].Name
+	}
+	return out, nil
+}
+
+func (c crowded) Get(_ context.Context, q *api.GetRequest) (*api.GetResponse, error) {
+	all := c.locks(1000)
+	return &api.GetResponse{Lock: all[slices.IndexFunc(all, func(l *api.LockInfo) bool { return l.Name == q.Lock })]}, nil
+}
+
+func (c crowded) Watch(q *api.WatchRequest, to api.RaftLock_WatchServer) error {
+	var held []*api.Change
+	for _, l := range c.locks(1000) {
+		for _, h := range l.HeldBy {
+			held = append(held, &api.Change{What: api.Change_WHAT_TAKEN, Lock: l.Name, Holder: h, Mode: l.Mode})
+		}
+	}
+	return c.watch(q, to, held)
+}
+
+func (c crowded) look(_ *testing.T, p *browser.Page) {
+	p.Sees("#waits li:nth-child(1)", "and 2 more holders")
+	p.Sees("#waits li:nth-child(2)", "and 7 more holders")
+	p.Sees("#waits", "And 1 more lock.")
+	p.Sees("#rows", "ann on n1, pid 1\nshared, session 00")
+	p.Sees("#rows", "ann on n1, pid 112\nshared, session 0b")
+	p.Sees("#rows .since", "not known")
+	c.news <- &api.Change{What: api.Change_WHAT_REVOKED, Lock: "job/01", Holder: c.locks(1)[0].Holder, Mode: api.Mode_MODE_SHARED}
+	p.Sees("#rows .row:nth-child(1)", "revoked")
+	p.Sees("#waits", "pid 1, shared, revoked")
+	p.Until(`document.querySelector("#rows .row:nth-child(2) .revoked").hidden`)
+
+	p.ClickOn("#waits a")
+	p.Sees("#waits", "pid 7, shared")
+	p.Until(`document.querySelectorAll("#waits .holder").length === 7 && document.querySelectorAll("#rows .row").length === 7`)
+	p.Sees("#rows .row:nth-child(1)", "revoked") // from the history
+
+	search(p, "job/13")
+	p.Sees("#waits", "writer 13")
+	var address string
+	p.Read("location.href", &address)
+	p.Visit(address)
+	p.Until(`document.getElementById("search").value === "job/13"`)
+	p.Sees("#waits", "revoked\nwriter 13")
+	p.Sees("#rows .row:only-child", "revoked") // from the list
+}
+
+// dropping is an API whose first watch ends before it has listed all locks. It refuses watches while it is down.
+type dropping struct {
+	busy
+	begun, down *atomic.Bool
+}
+
+func (d dropping) Watch(q *api.WatchRequest, to api.RaftLock_WatchServer) error {
+	switch {
+	case q.History:
+	case d.begun.CompareAndSwap(false, true):
 		return to.Send(&api.WatchResponse{Changes: []*api.Change{taken("free now", 1, 0)}})
+	case d.down.Load():
+		return local(codes.Unavailable, api.Reason_REASON_NO_QUORUM, "no quorum")
 	}
-	if err := to.Send(&api.WatchResponse{Changes: []*api.Change{taken("held", 2, 0)}, Position: &api.Position{Index: 2}}); err != nil {
-		return err
-	}
-	<-to.Context().Done()
-	return nil
+	d.mu.Lock()
+	held := append([]*api.Change{taken("before", 2, 0)}, d.past...)
+	d.mu.Unlock()
+	return d.watch(q, to, held)
 }
 
-func TestPageForgetsAnUnfinishedList(t *testing.T) {
-	browser.Needed(t)
-	p := openPage(t, interrupted{begun: new(atomic.Bool)})
-	p.Sees("#locks", "held")
+// A lock that is taken while the page has no connection gets the time of the history.
+func (d dropping) look(_ *testing.T, p *browser.Page) {
+	p.Sees("#locks", "before")
 	p.Sees("#locks-title", "Locks that are held: 1")
-}
-
-// outage is an API whose first watch is ended by an outage, which lasts for two more tries.
-type outage struct {
-	busy
-	tries *atomic.Int32
-}
-
-func (o outage) Watch(q *api.WatchRequest, to api.RaftLock_WatchServer) error {
-	if q.History {
-		return local(codes.Unavailable, api.Reason_REASON_NO_QUORUM, "no quorum")
-	}
-	switch o.tries.Add(1) {
-	case 1:
-		return to.Send(&api.WatchResponse{Changes: []*api.Change{taken("before", 1, 0)}, Position: &api.Position{Index: 7}})
-	case 2, 3:
-		return local(codes.Unavailable, api.Reason_REASON_NO_QUORUM, "no quorum")
-	}
-	if err := to.Send(&api.WatchResponse{Changes: []*api.Change{taken(fmt.Sprint("after ", q.GetAfter().GetIndex()), 2, 8)}}); err != nil {
-		return err
-	}
-	<-to.Context().Done()
-	return nil
-}
-
-// The browser itself connects again during an outage, and then goes on after its last event.
-func TestPageGoesOnAfterAnOutage(t *testing.T) {
-	browser.Needed(t)
-	p := openPage(t, outage{tries: new(atomic.Int32)})
-	p.Sees("#locks", "after 7")
-	p.Sees("#events", "after 7")
-	p.Sees("#locks-title", "Locks that are held: 2")
+	p.Read(`{ const wait = setTimeout; window.setTimeout = (run, ms, ...more) => wait(run, ms / 10, ...more); }`, new(any))
+	d.down.Store(true)
+	d.news <- nil
+	d.record(taken("meanwhile", 3, 0))
+	p.Sees("#trouble", "The connection for changes is interrupted.")
+	d.down.Store(false)
+	p.Sees("#events", "12:00:01\nmeanwhile: uid:1000 on n1 has it")
+	p.Sees("#rows .row:nth-child(2) .since", "12:00:01")
+	p.Sees("#rows .row:nth-child(1) .since", "not known")
+	p.Until(`document.getElementById("trouble").hidden`)
 }
 
 // freezing is an API that stops answering when a search begins, as if its process had been stopped.
@@ -279,7 +380,7 @@ func (f freezing) Status(ctx context.Context, q *api.StatusRequest) (*api.Status
 }
 
 func (f freezing) List(ctx context.Context, q *api.ListRequest) (*api.ListResponse, error) {
-	if q.Contested && q.Limit == 0 { // a search reads all queues
+	if q.Contested && q.People && q.Limit == 0 { // a search reads all queues
 		f.frozen.Store(true)
 		<-ctx.Done()
 	}
@@ -287,10 +388,7 @@ func (f freezing) List(ctx context.Context, q *api.ListRequest) (*api.ListRespon
 }
 
 // A person must not go on reading that all is well, even if the agent stops in the middle of a search.
-func TestPageTellsThatTheAgentIsSilent(t *testing.T) {
-	browser.Needed(t)
-	f := freezing{frozen: new(atomic.Bool)}
-	p := openPage(t, f)
+func (f freezing) look(_ *testing.T, p *browser.Page) {
 	p.Sees("#detail", "Locks work.")
 	p.Sees("#waits", "ben on n1")
 	p.Read(`{
@@ -306,25 +404,25 @@ func TestPageTellsThatTheAgentIsSilent(t *testing.T) {
 }
 
 // Several can hold a lock, and one process can share it with itself.
-func TestHoldsOfSharedLocks(t *testing.T) {
-	browser.Needed(t)
+func checkHoldsOfSharedLocks(t *testing.T, p *browser.Page) {
 	var got string
-	openPage(t, busy{}).Read(`import("/page/holds.js").then(({ Holds }) => {
+	p.Read(`import("/page/holds.js").then(({ Holds }) => {
 		const holds = new Holds();
-		const tell = (what, session, more) => holds.apply({ what, key: "a", session, version: 7, ...more }, "now");
+		const tell = (what, session, more) => holds.apply({ what, key: "a", session, version: 7, ...more });
 		const seen = () => holds.find("").map((hold) => hold.session + " " + hold.since).join(", ");
 		const out = [];
 		for (const session of ["ann", "ann", "ben"]) tell("taken", session, { shared: true });
 		tell("current");
 		tell("freed", "ann");
-		holds.describe("a", { session: "ann", version: 7 }, "9:00");
-		holds.describe("a", { session: "ben", version: 7 }, "10:00");
+		holds.recall({ what: "taken", key: "a", session: "ann", version: 7 }, "9:00");
+		holds.recall({ what: "taken", key: "a", session: "ben", version: 7 }, "10:00");
 		out.push(seen());
 		tell("freed", "ann");
 		out.push(seen());
 		tell("freed", "ben");
 		for (const [session, permit] of [["ann", 0], ["ben", 1]]) {
 			tell("taken", session, { permit, version: permit });
+			holds.recall({ what: "taken", key: "a", session, permit, version: permit }, "now");
 			tell("kept", session, { permit, version: permit });
 		}
 		tell("freed", undefined, { permit: 1, version: 1 }); // its minimum time is over

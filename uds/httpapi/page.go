@@ -69,6 +69,9 @@ func (h *Handler) pageCluster(w http.ResponseWriter, r *http.Request) {
 		out.Leader = "" // the agent may still name a leader that is gone
 	}
 	out.Health, out.Headline, out.Detail = assess(st)
+	if out.Health == Good && len(st.Warnings) > 0 { // otherwise the detail points to the status already
+		out.Detail += " raftlock status has warnings."
+	}
 	for _, n := range st.Nodes {
 		out.Nodes = append(out.Nodes, pageNode{Name: n.Name, Role: roleName(n.Role), Alive: n.Alive, Zone: n.Zone, Machine: n.Machine})
 	}

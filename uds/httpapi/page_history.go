@@ -11,25 +11,26 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// pastMax is how many changes the page shows: eventsMax in locks.js.
+// pastMax is how many changes the page shows.
 const pastMax = 30
 
-// pagePast is the answer of /page/history: the newest changes first. If they are fewer than pastMax,
-// there were no others after Since.
+// pagePast is the answer of /page/history: the newest changes first. Unless it is Full, there were no
+// others after Since.
 type pagePast struct {
 	Since   time.Time    `json:"since"`
+	Full    bool         `json:"full,omitempty"`
 	Changes []pastChange `json:"changes"`
 }
 
 type pastChange struct {
 	change
-	Time time.Time `json:"time"`
+	// Time is absent if the leader does not know it.
+	Time time.Time `json:"time,omitzero"`
 	// Kept means that the holder had left, and the lock was only kept for its minimum time.
 	Kept bool `json:"kept,omitempty"`
 }
 
-// pageHistory answers with the last changes up to an event of /events. If there is no history, as
-// during an outage, the answer is empty, and the page shows only new changes.
+// pageHistory answers with the last changes up to an event of /events.
 func (h *Handler) pageHistory(w http.ResponseWriter, r *http.Request) {
 	id := r.URL.Query().Get("up_to")
 	upTo, err := positionOf(id)
@@ -37,10 +38,9 @@ func (h *Handler) pageHistory(w http.ResponseWriter, r *http.Request) {
 		refuse(w, invalid("up_to: %s is not the id of an event, such as 1042-3", quoted(id)))
 		return
 	}
-	s := &pastStream{ServerStream: &eventStream{ctx: r.Context()}, past: pagePast{Changes: []pastChange{}}}
-	_ = h.c.API.Watch(&api.WatchRequest{After: upTo, History: true}, s) // what came before an error is true as far back as it says
-	if s.past.Since.IsZero() {
-		w.WriteHeader(http.StatusNoContent)
+	s := &pastStream{ServerStream: &eventStream{ctx: r.Context()}, past: pagePast{Since: h.c.Now(), Changes: []pastChange{}}}
+	if err := h.c.API.Watch(&api.WatchRequest{After: upTo, History: true}, s); err != nil && !s.enough {
+		refuse(w, err)
 		return
 	}
 	answer(w, http.StatusOK, s.past)
@@ -49,7 +49,8 @@ func (h *Handler) pageHistory(w http.ResponseWriter, r *http.Request) {
 // pastStream collects the answers of a watch that goes back.
 type pastStream struct {
 	grpc.ServerStream
-	past pagePast
+	past   pagePast
+	enough bool // Send has ended the watch
 }
 
 // errEnough ends the watch as a caller does who hangs up, so that the agent logs no failure.
@@ -57,16 +58,19 @@ var errEnough = fmt.Errorf("the page needs no more changes: %w", context.Cancele
 
 // Send implements grpc.ServerStreamingServer.
 func (s *pastStream) Send(r *api.WatchResponse) error {
-	if r.SinceUnixNanos == nil { // the position is too old
-		return errEnough
+	if since := r.GetSinceUnixNanos(); since != 0 {
+		s.past.Since = time.Unix(0, since)
 	}
-	s.past.Since = time.Unix(0, *r.SinceUnixNanos)
-	for _, c := range r.Changes {
-		kept := c.GetHolder().GetProcess() == api.Process_PROCESS_GONE
-		s.past.Changes = append(s.past.Changes, pastChange{changeOf(c), time.Unix(0, c.UnixNanos), kept})
-		if len(s.past.Changes) == pastMax {
-			return errEnough
+	for _, c := range r.Changes[:min(len(r.Changes), pastMax-len(s.past.Changes))] {
+		past := pastChange{change: changeOf(c), Kept: c.GetHolder().GetProcess() == api.Process_PROCESS_GONE}
+		if c.UnixNanos != 0 {
+			past.Time = time.Unix(0, c.UnixNanos)
 		}
+		s.past.Changes = append(s.past.Changes, past)
+	}
+	s.past.Full = len(s.past.Changes) == pastMax
+	if s.enough = s.past.Full || r.Missed; s.enough { // after Missed, the changes would not lead up to the event
+		return errEnough
 	}
 	return nil
 }

@@ -96,9 +96,16 @@ func Open(t testing.TB, address string) *Page {
 	for _, part := range []string{"Runtime", "Log", "Page"} {
 		p.do(part+".enable", fields{}, nil)
 	}
-	p.do("Page.navigate", fields{"url": address}, nil)
-	p.Until(`document.readyState === "complete" && location.href !== "about:blank"`)
+	p.Visit(address)
 	return p
+}
+
+// Visit leaves the page for another one, or loads it again. That is much quicker than a new browser.
+func (p *Page) Visit(address string) {
+	p.t.Helper()
+	p.Read(`window.left = true`, new(any))
+	p.do("Page.navigate", fields{"url": address}, nil)
+	p.Until(`document.readyState === "complete" && !window.left`)
 }
 
 func must(t testing.TB, err error) {

@@ -3,10 +3,13 @@
 import { $, make, write, trouble } from './dom.js';
 import { ask, Silence } from './ask.js';
 import { drawSpeed } from './speed.js';
-import { watchLocks, lookUp, dayOrTime } from './locks.js';
-import { withProcess } from './holds.js';
+import { watchLocks, drawLocks, describeShown, lookUp, askChanges } from './locks.js';
+import { watchSearch } from './search.js';
+import { askWaits, drawWaits } from './waits.js';
+import { when } from './words.js';
 
 const askEvery = 2000; // milliseconds
+const checkEvery = 500; // milliseconds; for the parts that ask only if something has changed
 const statePatience = 5000; // milliseconds; the agent waits for its peers for less than 2 s
 const agentsMax = 12;
 
@@ -16,7 +19,7 @@ const agentsMax = 12;
 function grouped(nodes) {
   const well = nodes.filter((n) => n.role === 'forwarder' && n.alive);
   if (nodes.length <= agentsMax || well.length < 2) return nodes;
-  return [...nodes.filter((n) => !well.includes(n)), { name: `${well.length} others`, role: 'forwarder', alive: true, zone: '' }];
+  return [...nodes.filter((n) => !well.includes(n)), { name: `${well.length} others`, role: 'forwarder', alive: true, hint: 'see raftlock members' }];
 }
 
 const order = ['voter', 'standby', 'unknown', 'fresh', 'forwarder'];
@@ -41,7 +44,7 @@ function drawAgents(state) {
     rail.firstChild.className = `sign ${node.alive ? '' : 'dead'} ${leads ? 'leads' : ''} ${node.role === 'forwarder' ? 'forwards' : ''}`;
     write(name, node.name);
     write(role, (node.alive ? (leads ? 'leader' : roles[node.role] ?? node.role) : 'missing') + (node.zone ? `, ${node.zone}` : ''));
-    write(machine, node.machine ? `on ${node.machine}` : '');
+    write(machine, node.machine ? `on ${node.machine}` : node.hint ?? '');
   });
 }
 
@@ -69,70 +72,34 @@ async function drawCluster() {
   drawSpeed(state.latency);
 }
 
-// ---- who waits for whom ----
-
-const waitsMax = 12; // locks
-const queueMax = 5;
-
-const processes = { silent: 'its process does not answer', unreachable: 'its host cannot be reached', gone: 'which is gone' };
-
-// Formats a duration for display: "75.2s" becomes "1 min".
-function age(span) {
-  const seconds = parseFloat(span);
-  if (seconds < 60) return `${Math.floor(seconds)} s`;
-  return seconds < 7200 ? `${Math.floor(seconds / 60)} min` : `${Math.floor(seconds / 3600)} h`;
-}
-
-// Describes a holder: how long it has held the lock, what it waits for, and its process's state.
-function state(holder, name) {
-  const other = `waits for ${holder.waits_for}${holder.waits_for_owner ? `, which ${holder.waits_for_owner} holds` : ''}`;
-  const waits = holder.waits_for && (holder.waits_for === name ? 'another of its calls waits' : other);
-  return [holder.held_for && `for ${age(holder.held_for)}`, waits, processes[holder.process]].filter(Boolean).map((text) => `, ${text}`).join('');
-}
-
-function drawWait(lock) {
-  const e = make('li');
-  const queue = make('div', 'queue');
-  for (const h of (lock.holders ?? [lock]).slice(0, queueMax)) queue.append(make('span', 'holder', withProcess(h) + state(h, lock.key)));
-  const waiters = (lock.queue ?? []).slice(0, queueMax);
-  for (const w of waiters) queue.append(make('span', '', withProcess(w)));
-  if (lock.waiters > waiters.length) queue.append(make('span', 'more', `and ${lock.waiters - waiters.length} more`));
-  const about = Object.entries(lock.metadata).map(([name, value]) => `${name} ${value}`);
-  e.append(make('div', 'lock', lock.key), queue, make('div', 'about', about.join(', ')));
-  return e;
-}
-
-let drawn = '';
-
-async function drawWaits() {
-  const { locks, next } = await ask(`locks?contested=true&people=true&limit=${waitsMax}`);
-  const all = locks.map(drawWait);
-  if (!all.length) all.push(make('li', 'soft', 'Nobody waits for a lock.'));
-  if (next) all.push(make('li', 'soft', 'There are more: raftlock ls --contested'));
-  const text = all.map((e) => e.textContent).join('\n');
-  if (text !== drawn) $('waits').replaceChildren(...all); // redrawing would clear the user's text selection
-  drawn = text;
-}
-
 // ---- everything ----
 
-let read = null; // when the locks were last read
+const read = new Map(); // part of the page -> when it was last drawn
 const failures = new Map(); // part of the page -> why it is old
-
-async function drawLocks() {
-  await drawWaits();
-  read = new Date();
-}
 
 // Draws a part again and again. Each part has its own pace, so a slow one does not hold up the headline.
 // A hidden tab shows only its title, so it does not read the locks.
-async function repeat(draw) {
-  if (draw === drawCluster || !document.hidden) await draw().then(() => failures.delete(draw), (error) => failures.set(draw, error));
+async function repeat(draw, pause) {
+  if (draw === drawCluster || !document.hidden) {
+    try {
+      await draw();
+      failures.delete(draw);
+      read.set(draw, Date.now());
+    } catch (error) {
+      failures.set(draw, error);
+    }
+  }
   const [failure] = failures.values();
+  const old = read.has(askWaits) ? `The grey parts are from ${when(new Date(Math.min(...read.values())))}.` : 'The locks cannot be read.';
   document.body.classList.toggle('old-locks', Boolean(failure));
-  trouble(failure ? `${read ? `The grey parts are from ${dayOrTime(read)}.` : 'The locks cannot be read.'} ${failure.message}` : '');
-  setTimeout(repeat, askEvery, draw);
+  trouble(failure ? `${old} ${failure.message}` : '');
+  setTimeout(repeat, failures.has(draw) ? askEvery : pause, draw, pause);
 }
 
+watchSearch(() => {
+  drawWaits();
+  drawLocks();
+});
 watchLocks();
-[drawCluster, drawLocks, lookUp].forEach(repeat);
+for (const draw of [drawCluster, askWaits, lookUp]) repeat(draw, askEvery);
+for (const draw of [askChanges, describeShown]) repeat(draw, checkEvery);

@@ -7,28 +7,26 @@ export class Silence extends Error {}
 export async function ask(path, patience = 15000) {
   const body = await fetch(path, { signal: AbortSignal.timeout(patience) }).then((answer) => answer.json()).catch(() => null);
   if (!body) throw new Silence('This agent does not answer.');
-  if (body.error) throw new Error(body.error.message.replace(/^./, (first) => first.toUpperCase()));
+  if (body.error) throw new Error(body.error.message.replace(/^./, (first) => first.toUpperCase()), { cause: body.error.reason });
   return body;
 }
 
-// Yields the locks of all pages of a list.
-async function* list(query) {
-  let after = {};
-  while (after) {
-    const { locks, next } = await ask(`locks?${new URLSearchParams({ ...query, ...after })}`);
-    yield* locks;
-    after = next && { after: next };
-  }
-}
+// Reads the page of a list that comes after a lock, or else its first page.
+export const askPage = (query, after) => ask(`locks?${new URLSearchParams({ ...query, ...(after && { after }) })}`);
 
-// Returns the waiters of all locks, by the name of the lock.
-export async function askQueues() {
-  const queues = new Map();
-  for await (const lock of list({ contested: true, people: true })) {
-    const queue = lock.queue ?? [];
-    // A list has only the front of a long queue. The lock may be free by the time that it is read.
-    const whole = lock.waiters > queue.length && (await ask(`locks/${encodeURIComponent(lock.key)}?people=true`).catch(() => null));
-    queues.set(lock.key, whole?.lock?.queue ?? queue);
+export const holdersOf = (lock) => lock.holders ?? [lock];
+export const waitersOf = (lock) => lock.queue ?? [];
+export const holderCount = (lock) => lock.holder_count ?? 1;
+
+// Returns how many holders and waiters of a lock the agent has not listed.
+export const unlisted = (lock) => holderCount(lock) - holdersOf(lock).length + lock.waiters - waitersOf(lock).length;
+
+// Reads a lock of a list again, with up to 1000 holders and waiters. A list has only 10 of each.
+export async function askWhole(lock) {
+  try {
+    return (await ask(`locks/${encodeURIComponent(lock.key)}?people=true`)).lock;
+  } catch (error) {
+    if (['NOT_FOUND', 'INVALID'].includes(error.cause)) return lock; // it is free by now, or has a name like "acquire"
+    throw error;
   }
-  return queues;
 }

@@ -1,52 +1,42 @@
 // Keeps every hold of every lock, from the changes that /events sends.
 
+import { finds } from './search.js';
+import { withProcess, session } from './words.js';
+
 // Identifies a hold by its session, or else its owner name, and by its permit: one process can hold
 // several permits.
 const idOf = (hold) => `${hold.session || hold.owner} ${hold.permit ?? ''}`;
 
 // Reports whether a change, or a holder in a list, is about this hold. The fencing token decides,
 // except for shared holds, which all have the same token.
-const same = (hold, other) => hold.version === other.version && (!hold.shared || idOf(hold) === idOf(other));
-
-// Names a holder and its agent, or its user if it has no session. A session's owner name already
-// ends with "@agent".
-export function who({ owner, agent, user }) {
-  if (user && user !== owner) return `${owner} (${user})`;
-  return agent && !owner.endsWith(`@${agent}`) ? `${owner} on ${agent}` : owner;
-}
-
-// Names a holder or a waiter, with its process and its program.
-export const withProcess = (w) => who(w) + (w.pid ? `, pid ${w.pid}` : '') + (w.command ? ` (${w.command})` : '');
-
-const has = (text, ...parts) => parts.join('\n').toLowerCase().includes(text);
+export const same = (hold, other) => hold.version === other.version && (!hold.shared || idOf(hold) === idOf(other));
 
 export class Holds {
   constructor() {
     this.locks = new Map(); // name of the lock -> (id of the hold -> hold)
-    this.queues = new Map(); // name of the lock -> its waiters; read only for a search
     this.current = false; // the initial list of held locks is complete
+    this.lastId = null; // of the last event
   }
 
-  // Applies a change, and returns whether it is a live change, not part of the initial list.
-  apply(change, now) {
+  apply(change, id) {
+    this.lastId = id;
     switch (change.what) {
       case 'missed':
         this.locks.clear();
         this.current = false;
-        return false;
+        break;
       case 'current':
         this.current = true;
-        return false;
+        break;
       case 'freed':
         this.free(change);
         break;
       default:
-        this.hold(change, now);
+        this.hold(change);
     }
-    return this.current;
   }
 
-  hold(change, now) {
+  hold(change) {
     const id = idOf(change);
     let holds = this.locks.get(change.key);
     const alone = !change.shared && change.permit === undefined;
@@ -55,15 +45,15 @@ export class Holds {
       this.locks.set(change.key, holds);
     }
     const known = holds.get(id);
-    const taken = change.what === 'taken';
     holds.set(id, {
       ...change,
       user: known?.user,
       pid: known?.pid,
       command: known?.command,
-      since: known ? known.since : taken && this.current ? now : null,
-      times: known ? known.times + taken : 1, // one process can hold a shared lock several times
+      since: known?.since,
+      times: known ? known.times + (change.what === 'taken') : 1, // one process can hold a shared lock several times
       kept: change.what === 'kept',
+      revoked: change.what === 'revoked' || known?.revoked,
     });
   }
 
@@ -73,32 +63,33 @@ export class Holds {
     if (!holds.size) this.locks.delete(change.key);
   }
 
-  // Reports whether a change is about a hold that is only kept for its minimum time.
-  isKept(change) {
-    return [...(this.locks.get(change.key)?.values() ?? [])].some((hold) => hold.kept && same(hold, change));
+  // Returns the holds of a lock that a change, or a holder in a list, is about.
+  about(key, other) {
+    return [...(this.locks.get(key)?.values() ?? [])].filter((hold) => same(hold, other));
   }
 
-  // Records the user and the process of a holder, and when it acquired a lock, unless that is known already.
-  describe(key, holder, since) {
-    for (const hold of this.locks.get(key)?.values() ?? []) {
-      if (same(hold, holder)) Object.assign(hold, { user: holder.user, pid: holder.pid ?? hold.pid, command: holder.command, since: hold.since ?? since });
+  // Records what a change in the history tells: when a hold began, or that it is revoked.
+  recall(change, time) {
+    for (const hold of this.about(change.key, change)) {
+      if (change.what === 'taken') Object.assign(hold, { since: time, revoked: hold.what === 'revoked' }); // by a later change
+      if (change.what === 'revoked') hold.revoked = true;
     }
   }
 
-  // Returns the waiters of a lock that the text finds.
-  waiters(name, text) {
-    return text ? (this.queues.get(name) ?? []).filter((w) => has(text, withProcess(w), w.agent)) : [];
+  // Records what a list tells about a holder. The history's time is more exact than its age, and stays.
+  describe(key, { user, pid, command, held_for: age, revoked, ...holder }) {
+    for (const hold of this.about(key, holder)) {
+      Object.assign(hold, { user, pid: pid ?? hold.pid, command });
+      hold.since ??= age && new Date(Date.now() - 1000 * parseFloat(age));
+      hold.revoked ||= revoked;
+    }
   }
 
-  // Returns the holds whose lock, holder, agent or waiters contain the text, sorted by lock.
+  // Returns the holds whose lock, holder, agent or token contain the text, sorted by lock.
   find(text) {
-    const out = [];
-    for (const name of [...this.locks.keys()].sort()) {
-      const all = !text || has(text, name) || this.waiters(name, text).length > 0;
-      for (const hold of this.locks.get(name).values()) {
-        if (all || has(text, who(hold), hold.agent)) out.push(hold);
-      }
-    }
-    return out;
+    const all = [...this.locks.keys()].sort().flatMap((name) => [...this.locks.get(name).values()]);
+    return text ? all.filter((hold) => finds(text, hold.key, withProcess(hold), session(hold) || '', hold.agent, hold.version)) : all;
   }
 }
+
+export const holds = new Holds();

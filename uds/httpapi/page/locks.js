@@ -1,77 +1,81 @@
-// Shows the locks and their changes, as they happen.
+// Shows the locks that are held, as they change.
 
-import { $, make, write, short, clock, listen } from './dom.js';
-import { ask, askQueues } from './ask.js';
-import { Holds, who, withProcess } from './holds.js';
+import { $, make, write, listen } from './dom.js';
+import { askPage, askWhole, holdersOf, holderCount } from './ask.js';
+import { drawEvents } from './events.js';
+import { holds } from './holds.js';
+import { sought } from './search.js';
+import { withProcess, mode, session, listed, number, when } from './words.js';
 
 const rowHeight = 34; // the least, as in agent.css
 const margin = 4 * rowHeight; // how far rows are drawn above and below the view
 const drawEvery = 250; // milliseconds
-const eventsMax = 30;
 const limitMax = 1000; // locks in one answer, as in reads.go
-let opened; // when the page began to read changes
 
-const holds = new Holds();
 let found = [];
+let shown = []; // those of them that are drawn
 let due = false;
+let interrupted = false; // no changes arrive
 
 function drawSoon() {
   if (due) return;
   due = true;
-  setTimeout(() => requestAnimationFrame(draw), drawEvery);
+  setTimeout(() => requestAnimationFrame(drawLocks), drawEvery);
 }
 
-const sought = () => $('search').value.trim().toLowerCase();
-
-let lookedUp = false; // the search has the users and the waiters
-
-// Reads what a search needs and the changes do not tell: the users of holders, and the waiters.
-export async function lookUp() {
-  if (!sought()) {
-    holds.queues.clear();
-    lookedUp = false;
-    return;
-  }
-  holds.queues = await askQueues();
-  drawSoon(); // the users can take much longer
-  await askUsers();
-  lookedUp = Boolean(sought());
-  drawSoon();
-}
-
-// Changes do not name the user of a hold without a session.
-const lacksUser = (hold) => !hold.agent && !hold.user && !hold.kept && !hold.searched;
-
-// Reads only those parts of the list that begin with a hold whose user is unknown, and each hold only
-// once: the list may not have it. So a search that stays open does not read all locks again and again.
-async function askUsers() {
+// Changes name no users, processes or programs, so this reads them for the holds that lack a mark, and
+// marks these. It reads only those parts of the list that begin with such a hold, and each hold only
+// once: the list may not have it. So a page that stays open does not read all locks again and again.
+async function describe(some, mark, query) {
+  const lacking = some.filter((hold) => !hold[mark]);
+  if (!lacking.length) return;
   const all = holds.find('');
-  const lacking = all.filter(lacksUser);
   const limit = Math.min(lacking.length, limitMax);
   let page = null;
+  const reaches = (hold) => page && (!page.next || hold.key <= page.next);
   for (const hold of lacking) {
-    if (!page || (page.next && hold.key > page.next)) {
-      if (!sought()) return;
-      const before = all.findLast((other) => other.key < hold.key);
-      page = await ask(`locks?${new URLSearchParams({ limit, ...(before && { after: before.key }) })}`);
-      for (const lock of page.locks) {
-        for (const holder of lock.holders ?? [lock]) holds.describe(lock.key, holder, null);
+    if (!reaches(hold)) {
+      if (mark === 'searched' && !sought()) return;
+      page = await askPage({ ...query, limit }, all.findLast((other) => other.key < hold.key)?.key);
+      for (const brief of page.locks) {
+        const hasAll = holderCount(brief) === (query.people ? holdersOf(brief).length : 1); // with their processes
+        const lock = hasAll ? brief : await askWhole(brief);
+        for (const holder of [lock, ...(lock.holders ?? [])]) holds.describe(lock.key, holder);
       }
+      drawSoon();
     }
-    hold.searched = true;
+    hold[mark] = reaches(hold);
   }
 }
 
-function draw() {
+// Only the rows in view need their ages, which take longer to read.
+export const describeShown = () => describe(shown, 'described', { people: true });
+
+let lookedUp = false; // the search has the users, processes and programs
+
+export async function lookUp() {
+  const searching = Boolean(sought()) && holds.current;
+  if (searching) await describe(holds.find(''), 'searched', {});
+  if (searching !== lookedUp) drawSoon();
+  lookedUp = searching;
+}
+
+// Reads the times of the latest changes. It fails while none arrive, so that the page says that it is old.
+export async function askChanges() {
+  if (interrupted) throw new Error('The connection for changes is interrupted.');
+  if (await drawEvents()) drawSoon();
+}
+
+export function drawLocks() {
   due = false;
+  if (!holds.current) return; // the old rows stay until the list is complete
   found = holds.find(sought());
   $('locks').setAttribute('aria-rowcount', found.length + 1);
-  write($('locks-title'), `Locks that are held${holds.current ? `: ${holds.locks.size.toLocaleString('en')}` : ''}`);
+  write($('locks-title'), `Locks that are held: ${number(holds.locks.size)}`);
   const searching = sought() && !lookedUp;
-  $('none').hidden = !holds.current || (found.length > 0 && !searching);
-  write($('none'), searching ? 'Looking for users and waiters…' : sought() ? 'No held lock matches.' : 'Nobody holds a lock.');
+  $('none').hidden = found.length > 0 && !searching;
+  write($('none'), searching ? 'Looking for users and programs…' : sought() ? 'No held lock matches.' : 'Nobody holds a lock.');
   drawRows();
-  drawEvents();
 }
 
 // Long names wrap, so a row's height is known only after it has been drawn.
@@ -88,38 +92,13 @@ function drawRows() {
   let first = 0;
   let above = 0;
   while (first < found.length - count && above + heightOf(found[first]) < scrollTop - margin) above += heightOf(found[first++]);
-  const shown = found.slice(first, first + count);
+  shown = found.slice(first, first + count);
   while (rows.children.length > shown.length) rows.lastChild.remove();
   while (rows.children.length < shown.length) rows.append(makeRow());
   for (const [i, hold] of shown.entries()) fillRow(rows.children[i], hold, first + i);
   rows.style.padding = `${above}px 0 ${heightOfAll(found.slice(first + count))}px`;
   for (const [i, hold] of shown.entries()) hold.height = rows.children[i].getBoundingClientRect().height;
   if (atEnd) view.scrollTop = view.scrollHeight;
-  askSince(first, first + count);
-}
-
-// Fetches when and by which user and program the visible locks were acquired, once scrolling has stopped.
-let asking = 0;
-
-function askSince(first, last) {
-  clearTimeout(asking);
-  const unknown = found.slice(first, last).filter((hold) => !hold.asked);
-  if (!unknown.length) return;
-  asking = setTimeout(async () => {
-    for (const hold of unknown) hold.asked = true;
-    const before = holds.find('').findLast((other) => other.key < unknown[0].key);
-    const answer = await fetch(`locks?people=true${before ? `&after=${encodeURIComponent(before.key)}` : ''}`).catch(() => null);
-    if (!answer?.ok) return;
-    const page = await answer.json();
-    for (const hold of unknown) hold.asked = !page.next || hold.key <= page.next; // the results of a search can be pages apart
-    unknown[0].asked = true;
-    for (const lock of page.locks) {
-      for (const holder of lock.holders ?? []) {
-        holds.describe(lock.key, holder, holder.held_for ? new Date(Date.now() - 1000 * parseFloat(holder.held_for)) : null);
-      }
-    }
-    drawRows();
-  }, drawEvery);
 }
 
 function makeRow() {
@@ -130,6 +109,7 @@ function makeRow() {
     cell.setAttribute('role', 'cell');
     row.append(cell);
   }
+  row.children[1].append(make('span'), make('span', 'how'), make('span', 'revoked', 'revoked'));
   row.children[2].append(make('span', 'token small'));
   return row;
 }
@@ -138,78 +118,16 @@ function fillRow(row, hold, i) {
   const [lock, holder, token, since] = row.children;
   row.setAttribute('aria-rowindex', i + 2);
   write(lock, hold.key);
-  const [waiter, ...others] = holds.waiters(hold.key, sought());
-  const waits = waiter ? `\nwaiting: ${withProcess(waiter)}${others.length ? `, and ${others.length} more` : ''}` : '';
-  write(holder, (hold.kept ? 'nobody; it is kept for its minimum time' : withProcess(hold)) + waits);
-  write(token.firstChild, short(hold.version));
-  token.title = `token ${hold.version}`;
-  write(since, hold.since ? dayOrTime(hold.since) : `before ${clock(opened).slice(0, 5)}`);
-}
-
-const day = (date) => date.toLocaleDateString([], { day: 'numeric', month: 'short' });
-
-export function dayOrTime(date) {
-  const recent = Date.now() - date < 20 * 3600 * 1000;
-  return recent ? clock(date) : day(date);
-}
-
-// Why a hold has ended. None says that the lock is free, because others may still hold it.
-const ended = {
-  RELEASED: 'released it',
-  SESSION_ENDED: 'left it, as its session ended',
-  EXPIRED: 'lost it, as its lease expired',
-  REVOKED: 'lost it, as it was revoked',
-  LOST: 'lost it',
-};
-
-const told = {
-  taken: (c) => `${c.key}: ${who(c)} has it`,
-  freed: (c) => `${c.key}: ${c.kept ? `the minimum time of ${who(c)} is over` : `${who(c)} ${ended[c.reason] ?? 'no longer has it'}`}`,
-  kept: (c) => `${c.key}: ${who(c)} has left, and it is kept for its minimum time`,
-  converted: (c) => `${c.key}: ${c.shared ? 'shared now' : 'held by one now'}`,
-  described: (c) => `${c.key}: has new metadata`,
-  asked: (c) => `${c.key}: ${who(c)} is asked to give it up`,
-  revoked: (c) => `${c.key}: ${who(c)} has to give it up`,
-};
-
-let news = []; // changes that are not drawn yet, the oldest first
-let live = []; // the first changes after the last "current"
-let reach = null; // the list has all changes after this time, unless it is full
-
-// Replaces the list with the history up to an event, and what has happened since. Without a history,
-// the list stays as it is.
-async function askHistory(id) {
-  live = [];
-  const later = live;
-  reach = null;
-  const past = await fetch(`page/history?up_to=${id}`).then((answer) => answer.json()).catch(() => null);
-  if (!past?.changes || later !== live || later.length >= eventsMax) return;
-  news = [...past.changes.reverse().map((change) => ({ change, now: new Date(change.time) })), ...later];
-  reach = new Date(past.since);
-  $('events').replaceChildren();
-  drawEvents();
-}
-
-function reachText(shown) {
-  if (!reach) return shown ? '' : 'Nothing since this page was opened.';
-  if (shown === eventsMax) return 'For more, run raftlock history.';
-  return `Nothing ${shown ? 'else ' : ''}since ${day(reach)}, ${clock(reach)}. What happened before is not known.`;
-}
-
-function drawEvents() {
-  const all = news.slice(-eventsMax).map(({ change, now }) => {
-    const e = make('li');
-    e.append(make('time', '', dayOrTime(now)), make('span', '', told[change.what]?.(change) ?? `${change.key}: ${change.what}`));
-    return e;
-  });
-  news = [];
-  $('events').prepend(...all.reverse());
-  while ($('events').children.length > eventsMax) $('events').lastChild.remove();
-  write($('reach'), reachText($('events').children.length));
+  const [name, how, revoked] = holder.children;
+  write(name, hold.kept ? 'nobody; it is kept for its minimum time' : withProcess(hold));
+  write(how, listed(mode(hold), session(hold), hold.times > 1 && `${hold.times} times`));
+  revoked.hidden = !hold.revoked || hold.kept;
+  token.firstChild.classList.toggle('old', !revoked.hidden);
+  write(token.firstChild, hold.version);
+  write(since, when(hold.since));
 }
 
 export function watchLocks() {
-  $('search').oninput = draw;
   $('locks').onscroll = drawRows;
   $('locks').onkeydown = (event) => {
     if (event.key !== 'End') return;
@@ -219,16 +137,10 @@ export function watchLocks() {
   window.onresize = drawRows;
   listen('events', {
     begins: () => holds.apply({ what: 'missed' }),
-    resumes: () => holds.current,
+    fails: () => (interrupted = true),
     receives(change, id) {
-      const now = new Date();
-      if (!holds.current) opened = now;
-      change.kept = holds.isKept(change); // as in the history
-      if (holds.apply(change, now)) {
-        news.push({ change, now });
-        if (live.length < eventsMax) live.push({ change, now });
-      }
-      if (change.what === 'current') askHistory(id);
+      interrupted &&= change.what !== 'current';
+      holds.apply(change, id);
       if (holds.current) drawSoon(); // do not redraw during the initial list, which can be long
     },
   });

@@ -1,6 +1,7 @@
 // Draws how long requests took during the last hour.
 
 import { $, write } from './dom.js';
+import { when } from './words.js';
 
 const width = 400, height = 120;
 const fastest = 1e-4, slowest = 10; // seconds, at the bottom and at the top
@@ -18,6 +19,7 @@ function draw(className, d) {
 }
 
 function span(seconds) {
+  if (seconds >= slowest) return `${slowest} s or more`; // the agent measures no further
   return seconds < 0.001 ? `${(seconds * 1000).toFixed(1)} ms` : seconds < 1 ? `${Math.round(seconds * 1000)} ms` : `${seconds.toFixed(1)} s`;
 }
 
@@ -25,7 +27,7 @@ export function drawSpeed(minutes) {
   const busy = minutes.map((m, i) => ({ ...m, x: ((i / (minutes.length - 1)) * width).toFixed(1) })).filter((m) => m.count > 0);
   const now = busy.at(-1);
   write($('speed'), now
-    ? `Half of the requests for locks are answered within ${span(now.median)}, and 99 of 100 within ${span(now.slow)}.`
+    ? `In the minute from ${when(new Date(now.start))}, half of the requests for locks were answered within ${span(now.median)}, and 99 of 100 within ${span(now.slow)}.`
     : 'Nobody on this host has asked for a lock in the last hour.');
   $('chart').replaceChildren();
   for (const line of [0.001, 0.01, 0.1, 1]) draw('grid', `M0 ${y(line)}H${width}`);
