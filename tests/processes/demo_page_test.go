@@ -23,7 +23,7 @@ type demoPage struct {
 	Story struct {
 		Step    int
 		Playing bool
-		Lines   []string
+		Line    string
 	}
 
 	t      testing.TB

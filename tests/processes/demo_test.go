@@ -178,6 +178,6 @@ func storyOfTheLateWrite(t *testing.T, p *demoPage) {
 		}
 	}
 	if refused != 1 || len(writers) < 3 {
-		t.Errorf("the logbook has %+v; the story said %q", p.Book, p.Story.Lines)
+		t.Errorf("the logbook has %+v; the story said %q", p.Book, p.Story.Line)
 	}
 }

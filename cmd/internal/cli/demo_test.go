@@ -102,9 +102,21 @@ func startDemo(t *testing.T, dir string, extra ...string) (*program, demo.Cluste
 			t.Errorf("not at %s: %q", next.at.Name, line)
 		}
 	}
-	p.until(fmt.Sprintf("kill -9 %d    # n1, which leads", c.Agents[0].PID))
+	p.until("kill -9 $(cat " + filepath.Join(dir, "leader.pid") + ")")
+	p.until("kill -9 $(cat " + filepath.Join(dir, "f1.pid") + ")")
+	hasPID(t, dir, "leader", c.Agents[0].PID)
+	hasPID(t, dir, "f1", c.Agents[3].PID)
 	p.until("Ctrl-C ends")
 	return p, c
+}
+
+// hasPID checks a pid file. With pid 0, there must be none.
+func hasPID(t *testing.T, dir, name string, pid int) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(dir, name+".pid"))
+	if pid == 0 && !os.IsNotExist(err) || pid != 0 && string(text) != fmt.Sprintln(pid) {
+		t.Errorf("%s.pid has %q (%v), want %d", name, text, err, pid)
+	}
 }
 
 func cluster(t *testing.T, dir string) (c demo.Cluster) {
@@ -306,8 +318,12 @@ func TestDemoPage(t *testing.T) {
 	until("all are dead", func(s *show.State) bool { return s.Leader == "" && s.Agent("n3").Condition == show.Dead })
 	do("restore", "n1")
 	until("one is back", func(s *show.State) bool { return s.Agent("n1").Condition == show.Up })
+	// The commands that were printed at the start kill the new process, and none after the end.
+	hasPID(t, dir, "leader", cluster(t, dir).Agents[0].PID)
 	p.signal(syscall.SIGINT)
 	p.exits(0)
+	hasPID(t, dir, "leader", 0)
+	hasPID(t, dir, "n1", 0)
 }
 
 func TestDemoRefuses(t *testing.T) {

@@ -17,7 +17,6 @@ import (
 
 	"github.com/raftlock/raftlock/cmd/internal/demo/relay"
 	"github.com/raftlock/raftlock/internal/page"
-	"github.com/raftlock/raftlock/internal/shell"
 )
 
 // ErrAllGone means that all agents have exited on their own.
@@ -98,7 +97,9 @@ type cluster struct {
 	began     time.Time
 	processes []*process
 	state     *clusterState
-	exits     chan *process // one slot per agent, which is restarted only after its exit was received
+	busy      busyHost
+	pids      map[string]int // what the pid files say, by name
+	exits     chan *process  // one slot per agent, which is restarted only after its exit was received
 	waits     sync.WaitGroup
 	relay     *relay.Relay // nil: the agents reach each other directly
 	stage     *stage       // nil: there is no page
@@ -185,6 +186,7 @@ func (c *cluster) run(ctx context.Context, hurry <-chan struct{}) error {
 		asks.Wait()
 		c.stage.close()
 		c.stop(hurry)
+		c.writePIDs(nil)
 	}()
 	c.print("starting the agents at %s.* in %s", c.plan.Network, c.dir)
 	for i, m := range members {
@@ -245,7 +247,6 @@ func (c *cluster) write() error {
 
 // watch prints what happens until ctx ends or all agents have exited.
 func (c *cluster) watch(ctx context.Context, found <-chan statusAnswer) error {
-	slow := time.After(slowStart)
 	for {
 		select {
 		case <-ctx.Done():
@@ -254,21 +255,19 @@ func (c *cluster) watch(ctx context.Context, found <-chan statusAnswer) error {
 			for _, line := range c.state.update(s) {
 				c.print("%s", line)
 			}
-			c.printNextCommands()
 		case p := <-c.exits:
 			c.ended(p)
 			if c.allGone() {
 				c.needed = true
 				return fmt.Errorf("%w; their logs are %s", ErrAllGone, filepath.Join(c.dir, "*.log"))
 			}
-		case <-slow:
-			for _, p := range c.processes {
-				if doing := c.state.doing[p.Name]; doing != "" {
-					c.print("%s: %s", p.Name, doing)
-				}
-			}
 		case o := <-c.stage.orders():
 			o.done <- c.obey(o.Order)
+		}
+		c.writePIDs(c.runningPIDs())
+		c.printNextCommands()
+		if c.busy.update(time.Now(), c.agents(), c.leader(), c.state.ready) {
+			c.print("%s", c.busy.line)
 		}
 		c.stage.show(c)
 	}
@@ -289,59 +288,6 @@ func (c *cluster) ended(p *process) {
 // page does not count, because it can be restarted there.
 func (c *cluster) allGone() bool {
 	return !slices.ContainsFunc(c.processes, func(p *process) bool { return !p.ended || p.killed })
-}
-
-// printNextCommands prints the commands to type next. It does so only once.
-func (c *cluster) printNextCommands() {
-	if !c.state.ready || c.shown {
-		return
-	}
-	c.shown = true
-	c.print("ready: all agents serve, %s leads", c.state.leader)
-	leader, holder, waiter := c.chooseAgents()
-	_, _ = fmt.Fprintf(c.cfg.Out, `
-In other terminals, type next:
-
-  %[1]s --socket %[2]s status
-  %[1]s --socket %[2]s run hello -- sleep 60
-  %[1]s --socket %[3]s run hello -- echo "my turn"    # waits for the sleep
-  %[1]s --socket %[2]s get hello
-`, shell.Quote(c.cfg.Program), shell.Quote(holder.Socket), shell.Quote(waiter.Socket))
-	if holder.Name != leader.Name {
-		_, _ = fmt.Fprintf(c.cfg.Out, "  kill -9 %d    # %s, which leads: another takes over, and the sleep goes on\n", leader.PID, leader.Name)
-	}
-	_, _ = fmt.Fprintf(c.cfg.Out, `  kill -9 %d    # %s, the sleep's own agent: start it again soon, or the sleep is stopped
-
-What is killed here stays dead; %s has the commands that start them again.
-Ctrl-C ends the cluster.
-`, holder.PID, holder.Name, filepath.Join(c.dir, "cluster.json"))
-	if link := c.stage.link(); link != "" {
-		_, _ = fmt.Fprintf(c.cfg.Out, `
-Open this link in a browser on this host. There you see the cluster work, and can break it:
-
-  %s
-
-`, link)
-	}
-}
-
-// chooseAgents chooses the agents for the commands that printNextCommands prints: the
-// leader, the agent where the lock is held, and the one where another command waits for
-// it. If possible, the lock is held at an agent that does not lead. Then the user can see
-// that no lock is lost when the leader dies.
-func (c *cluster) chooseAgents() (leader, holder, waiter Agent) {
-	var others []Agent
-	for _, p := range c.processes {
-		if p.Name == c.state.leader {
-			leader = p.Agent
-		} else {
-			others = append(others, p.Agent)
-		}
-	}
-	if others == nil {
-		return leader, leader, leader
-	}
-	return leader, others[len(others)-1], others[max(0, len(others)-2)]
 }
 
 // stop shuts down the forwarders first, while the cluster still has a quorum. Then it stops all

@@ -5,7 +5,7 @@
 //
 // Each agent is a separate process with its own loopback address, sockets, data directory
 // and log. Everything is in one directory. Once all agents have started, cluster.json is
-// written there atomically.
+// written there atomically. Each running agent has a pid file, NAME.pid, and the leader also leader.pid.
 //
 // A killed agent stays down until it is restarted from the web page, or with its command
 // from cluster.json. When Run returns, or when its process dies for any reason, all

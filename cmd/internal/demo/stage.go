@@ -60,10 +60,8 @@ func (c *cluster) openPage(ctx context.Context) error {
 		s.sockets = append(s.sockets, p.Socket)
 	}
 	var shown []show.Worker
-	// Spread the workers so that visitors can fail a voter with a worker, or a voter without. With
-	// five voters and two forwarders, the workers run on n2, n4, f1 and f2.
 	for i, name := range []string{"Ann", "Ben", "Cho", "Dia"} {
-		at := c.processes[max(0, len(c.processes)-1-[]int{5, 3, 1, 0}[i])]
+		at := c.processes[hostOf(i, len(c.processes))]
 		w := workers.Worker{Name: name, Socket: at.Socket, Python: i%2 == 1 && workers.PythonProgram() != ""}
 		language := "Go"
 		if w.Python {
@@ -77,6 +75,14 @@ func (c *cluster) openPage(ctx context.Context) error {
 	s.server = show.Serve(l, s.board, s.story, s.do, s.begin)
 	c.stage = s
 	return nil
+}
+
+// hostOf returns the index of a worker's agent. Workers share one only if there are fewer than four, and
+// stay among the first seven, near the voters. With five voters and two forwarders, they run on n2, n4,
+// f1 and f2, so visitors can fail a voter with a worker, or a voter without.
+func hostOf(worker, agents int) int {
+	last := min(agents, 7) - 1
+	return min(last, max(worker, last-[]int{5, 3, 1, 0}[worker]))
 }
 
 // do hands an order to the goroutine of Run, and waits until it is carried out.
@@ -189,13 +195,17 @@ func (s *stage) show(c *cluster) {
 	if s == nil {
 		return
 	}
-	agents, leader := c.agents(), ""
-	for _, a := range agents {
-		if a.Name == c.state.leader && a.Condition == show.Up && !c.state.quorumLost {
-			leader = a.Name
+	s.board.Update(c.agents(), c.leader(), c.busy.line)
+}
+
+// leader returns the name of the leader, or "" if there is none that works.
+func (c *cluster) leader() string {
+	for _, p := range c.processes {
+		if p.Name == c.state.leader && c.conditionOf(p) == show.Up && !c.state.quorumLost {
+			return p.Name
 		}
 	}
-	s.board.Update(agents, leader)
+	return ""
 }
 
 func (c *cluster) agents() (all []show.Agent) {

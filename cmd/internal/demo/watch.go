@@ -11,9 +11,6 @@ import (
 const (
 	askEvery    = 200 * time.Millisecond
 	askPatience = 3 * time.Second
-	// slowStart is the delay after which the demo prints what each
-	// starting agent is waiting for.
-	slowStart = 10 * time.Second
 )
 
 // statusAnswer is the result of one status request.
@@ -63,12 +60,11 @@ type clusterState struct {
 	leader     string
 	term       uint64
 	ready      bool
-	doing      map[string]string // what each agent waits for at the start
-	quorumLost bool              // no agent that answers has a quorum
+	quorumLost bool // no agent that answers has a quorum
 }
 
 func newClusterState(want int) *clusterState {
-	return &clusterState{want: want, serving: map[string]bool{}, role: map[string]string{}, quorum: map[string]bool{}, doing: map[string]string{}}
+	return &clusterState{want: want, serving: map[string]bool{}, role: map[string]string{}, quorum: map[string]bool{}}
 }
 
 // update adds the result of one status request and returns the lines to print.
@@ -87,7 +83,6 @@ func (p *clusterState) update(s statusAnswer) (lines []string) {
 		say("%s serves (%d of %d)", s.agent, len(p.serving), p.want)
 	}
 	p.quorum[s.agent] = s.status.HasQuorum
-	p.doing[s.agent] = s.status.Doing
 	for _, n := range s.status.Nodes {
 		if n.Name == s.agent && n.Role != "" && n.Role != "unknown" && n.Role != p.role[n.Name] {
 			if p.ready {

@@ -59,3 +59,13 @@ func TestDemosDoNotMeet(t *testing.T) {
 	}
 	_ = again.Close()
 }
+
+func TestHostsOfWorkers(t *testing.T) {
+	for agents, want := range map[int][4]int{1: {0, 0, 0, 0}, 3: {0, 1, 2, 2}, 4: {0, 1, 2, 3}, 7: {1, 3, 5, 6}, agentsMax: {1, 3, 5, 6}} {
+		for worker := range want {
+			if got := hostOf(worker, agents); got != want[worker] {
+				t.Errorf("with %d agents, worker %d is at %d, want %d", agents, worker, got, want[worker])
+			}
+		}
+	}
+}

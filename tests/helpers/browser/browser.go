@@ -306,6 +306,12 @@ func (p *Page) Type(text string) {
 	}
 }
 
+// Resize sets the size of the window. A narrow one is that of a phone.
+func (p *Page) Resize(width, height int) {
+	p.t.Helper()
+	p.do("Emulation.setDeviceMetricsOverride", fields{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
+}
+
 // Picture returns a picture of what a person sees, as PNG.
 func (p *Page) Picture(width, height int, dark bool) []byte {
 	p.t.Helper()
@@ -314,7 +320,7 @@ func (p *Page) Picture(width, height int, dark bool) []byte {
 		scheme = "dark"
 	}
 	p.do("Emulation.setEmulatedMedia", fields{"features": []fields{{"name": "prefers-color-scheme", "value": scheme}}}, nil)
-	p.do("Emulation.setDeviceMetricsOverride", fields{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
+	p.Resize(width, height)
 	p.Read(`new Promise((done) => setTimeout(done, 1000))`, new(any)) // let animations finish
 	var shot struct{ Data []byte }
 	p.do("Page.captureScreenshot", fields{"format": "png"}, &shot)

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"slices"
+	"fmt"
 	"sync"
 	"time"
 )
@@ -15,7 +15,9 @@ type State struct {
 	Workers []Worker `json:"workers"`
 	// Leader is the Raft leader's name, or empty if there is no leader.
 	Leader string `json:"leader"`
-	Lock   Lock   `json:"lock"`
+	// Busy says that the host is too busy for the cluster, and what to do. It is empty otherwise.
+	Busy string `json:"busy"`
+	Lock Lock   `json:"lock"`
 	// Book has the latest writes to the workers' logbook, and News the latest events, both newest first.
 	Book  []Entry `json:"book"`
 	News  []News  `json:"news"`
@@ -27,7 +29,7 @@ type State struct {
 // Condition is the state of an agent or a worker.
 type Condition string
 
-// The conditions. Workers are only Up or Paused.
+// The conditions. An agent is Starting whenever it runs and does not answer. Workers are only Up or Paused.
 const (
 	Starting Condition = "starting"
 	Up       Condition = "up"
@@ -42,6 +44,9 @@ type Agent struct {
 	Votes     bool      `json:"votes"`
 	Condition Condition `json:"condition"`
 }
+
+// Broken reports whether the agent has a fault that Restore undoes.
+func (a Agent) Broken() bool { return a.Condition != Up && a.Condition != Starting }
 
 // Worker is a program that competes for the lock.
 type Worker struct {
@@ -81,6 +86,8 @@ type Entry struct {
 	Worker  string `json:"worker"`
 	Token   uint64 `json:"token"`
 	Refused bool   `json:"refused"`
+	// Late marks a write that was accepted although its worker had lost the lock.
+	Late bool `json:"late"`
 	// Highest is the highest token that the logbook has seen.
 	Highest uint64 `json:"highest"`
 }
@@ -110,7 +117,7 @@ type Board struct {
 // NewBoard makes a board that shows some agents and workers.
 func NewBoard(agents []Agent, workers []Worker) *Board {
 	b := &Board{
-		state:   State{Agents: agents, Workers: workers, Book: []Entry{}, News: []News{}, Story: Telling{Steps: titles(), Lines: []string{}}},
+		state:   State{Agents: agents, Workers: workers, Book: []Entry{}, News: []News{}, Story: Telling{Steps: titles()}},
 		changed: make(chan struct{}),
 	}
 	b.Change(func(*State) {})
@@ -123,6 +130,9 @@ func (b *Board) Change(f func(*State)) {
 	defer b.mu.Unlock()
 	f(&b.state)
 	b.state.assignPlaces()
+	if story := &b.state.Story; !b.state.meets(story.claims) {
+		story.Line, story.claims = "", nil
+	}
 	text, err := json.Marshal(b.state)
 	if err != nil {
 		panic(err) // cannot happen: every field of State is serializable
@@ -134,13 +144,26 @@ func (b *Board) Change(f func(*State)) {
 	}
 }
 
+// look lets f read the state.
+func (b *Board) look(f func(*State)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	f(&b.state)
+}
+
+// Keeps reports whether the story speaks of the holder of a token, which should then keep the lock.
+func (b *Board) Keeps(token uint64) (keeps bool) {
+	b.look(func(s *State) { keeps = s.Story.kept.Token == token })
+	return keeps
+}
+
 // Tell adds a line to the page's event feed.
 func (b *Board) Tell(text string) { b.Change(func(s *State) { s.tell(text) }) }
 
 func (s *State) tell(text string) { s.News = first(newsMax, News{time.Now(), text}, s.News) }
 
-// Update sets the agents' states and the leader. The agents' order must not change.
-func (b *Board) Update(agents []Agent, leader string) {
+// Update sets the agents' states, the leader and State.Busy. The agents' order must not change.
+func (b *Board) Update(agents []Agent, leader, busy string) {
 	b.Change(func(s *State) {
 		for i, a := range agents {
 			if s.Agents[i].Condition == Starting && a.Condition == Up && s.Leader != "" {
@@ -154,17 +177,21 @@ func (b *Board) Update(agents []Agent, leader string) {
 		default:
 			s.tell(leader + " leads")
 		}
-		s.Agents, s.Leader = agents, leader
+		s.Agents, s.Leader, s.Busy = agents, leader, busy
 	})
 }
 
 // Write adds an entry to the logbook.
 func (b *Board) Write(e Entry) {
 	b.Change(func(s *State) {
-		last := slices.IndexFunc(s.Book, func(e Entry) bool { return !e.Refused })
-		if last >= 0 && !e.Refused && e.Token-s.Book[last].Token > tokensJump {
+		var last uint64 // 0 before the first write: a demo that is started again has high tokens at once
+		if len(s.Book) > 0 {
+			last = s.Book[0].Highest
+		}
+		if e.Highest > last+tokensJump {
 			s.tell("most voters were started again, so tokens go on at a much higher number")
 		}
+		e.Late = !e.Refused && (s.Lock.Token > e.Token || s.Lock == Lock{Token: e.Token})
 		s.Book = first(bookMax, e, s.Book)
 	})
 }
@@ -207,15 +234,31 @@ func (b *Board) Report(name string, doing Doing, token uint64) {
 	})
 }
 
-// Observe records the lock's holder and the names of its waiters, as read from the cluster. A running
-// worker is shown as the holder only once it says so itself, because by then the logbook has seen its token.
+// Observe records the lock's holder and the names of its waiters, as read from the cluster. A worker
+// that can learn of its grant is shown as the holder only once it says so itself, because by then the
+// logbook has seen its token.
 func (b *Board) Observe(l Lock, queue []string) {
 	b.Change(func(s *State) {
 		s.queue = queue
-		if w := s.Worker(l.Worker); w == nil || w.Token == l.Token || w.Condition == Paused {
-			s.Lock = Lock{l.Worker, max(l.Token, s.Lock.Token)}
+		if w := s.Worker(l.Worker); w != nil && w.Token != l.Token && s.hindrance(w) == "" {
+			return
 		}
+		if w := s.Worker(s.Lock.Worker); w != nil && l != s.Lock && w.Doing != Rests && s.hindrance(w) != "" {
+			s.tell(fmt.Sprintf("%s has lost the lock and token %d, because %s", w.Name, s.Lock.Token, s.hindrance(w)))
+		}
+		s.Lock = Lock{l.Worker, max(l.Token, s.Lock.Token)}
 	})
+}
+
+// hindrance says why a worker can neither learn of a grant nor renew its lock. It is empty if it can.
+func (s *State) hindrance(w *Worker) string {
+	if w.Condition == Paused {
+		return "it is paused"
+	}
+	if a := s.Agent(w.Agent); a.Broken() {
+		return fmt.Sprintf("its agent %s is %s", a.Name, a.Condition)
+	}
+	return ""
 }
 
 // assignPlaces numbers the workers in the queue whose agents are up.

@@ -54,3 +54,49 @@ func TestHolderThatIsShown(t *testing.T) {
 	b.Change(func(s *State) { s.Worker("Ben").Condition = Paused })
 	shows("a paused waiter has got it", Lock{"Ben", 2}, Lock{"Ben", 2})
 }
+
+func TestSurprisesHaveReasons(t *testing.T) {
+	pause := func(s *State) { s.Worker("Ann").Condition, s.Worker("Ben").Condition = Paused, Paused }
+	for _, c := range []struct {
+		name  string
+		fault func(*State)
+		read  Lock
+		late  bool
+		news  string
+	}{
+		{"an ordinary write", func(*State) {}, Lock{"Ann", 1}, false, ""},
+		{"a short pause", pause, Lock{"Ann", 1}, false, ""},
+		{"the next holder is paused too", pause, Lock{"Ben", 2}, true, "Ann has lost the lock and token 1, because it is paused"},
+		{"there is no next holder", pause, Lock{}, true, "Ann has lost the lock and token 1, because it is paused"},
+		{"the agent of both is dead", func(s *State) { s.Agent("n1").Condition = Dead }, Lock{"Ben", 2}, true,
+			"Ann has lost the lock and token 1, because its agent n1 is dead"},
+	} {
+		b := boardOfThree()
+		b.Report("Ann", Holds, 1)
+		b.Observe(Lock{"Ann", 1}, nil)
+		b.Change(c.fault)
+		b.Observe(c.read, nil)
+		b.Observe(c.read, nil)
+		b.Write(Entry{Worker: "Ann", Token: 1, Highest: 1})
+		var news string
+		for _, n := range b.state.News {
+			news += n.Text
+		}
+		if late := b.state.Book[0].Late; late != c.late || news != c.news {
+			t.Errorf("%s: late is %t, and the news %q", c.name, late, news)
+		}
+	}
+}
+
+func TestJumpOfTokensIsExplainedOnce(t *testing.T) {
+	const high = 3773703183663105
+	for _, tokens := range [][]uint64{{1, 2, high, high + 1}, {high, high + 1}} {
+		b := boardOfThree()
+		for _, token := range tokens {
+			b.Write(Entry{Token: token, Highest: token})
+		}
+		if len(b.state.News) != 1 {
+			t.Errorf("%d: %+v", tokens, b.state.News)
+		}
+	}
+}

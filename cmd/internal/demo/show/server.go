@@ -171,6 +171,9 @@ func (s *Server) obey(w http.ResponseWriter, r *http.Request, name string) {
 		} else if err == nil {
 			err = s.story.Play(q.Step)
 		}
+	} else if s.story.playing() {
+		http.Error(w, "The story is playing. Stop it before you break something yourself.", http.StatusConflict)
+		return
 	} else {
 		var o Order
 		if err = body.Decode(&o); err == nil {

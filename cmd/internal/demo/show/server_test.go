@@ -154,3 +154,22 @@ func TestTheLinkWorksWithoutItsLastSlash(t *testing.T) {
 		t.Errorf("the page is at %s, want %s", got, s.Link())
 	}
 }
+
+func TestNoFaultWhileTheStoryPlays(t *testing.T) {
+	s, demo, _ := serve(t)
+	post := func(to, body string) int {
+		return ask(t, "POST", s.Link()+to, body, "Content-Type", "application/json").StatusCode
+	}
+	post("story", `{"step":1}`)
+	if err := demo.board.Await(t.Context(), func(s *State) bool { return s.Story.Playing }); err != nil {
+		t.Fatal(err)
+	}
+	const pause = `{"do":"pause","name":"Ben"}`
+	if got := post("do", pause); got != http.StatusConflict {
+		t.Errorf("while it plays: %d", got)
+	}
+	post("story", `{"stop":true}`)
+	if got := post("do", pause); got != http.StatusNoContent || len(demo.did) != 1 {
+		t.Errorf("afterwards: %d, did %q", got, demo.did)
+	}
+}

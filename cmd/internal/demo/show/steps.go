@@ -2,10 +2,11 @@ package show
 
 import (
 	"fmt"
-	"strconv"
+	"slices"
 )
 
-// steps make up the guided tour. Each fault is announced before it is injected.
+// steps make up the guided tour. Each fault is announced before it is injected. A line that says how
+// things are has a claim for each thing that it says.
 var steps = []struct {
 	title string
 	tell  func(*teller)
@@ -23,97 +24,100 @@ func titles() (all []string) {
 }
 
 func takeTurns(t *teller) {
-	t.line("Four programs on several hosts write into one logbook. They must not write at the same time, so each of them takes a lock first.")
-	t.pause()
-	last := t.written(Lock{})
-	t.line("Whoever gets the lock also gets a number, the token. It is higher each time. %s has just written with token %s.", last.Worker, short(last.Token))
-	t.pause()
-	next := t.written(Lock{Token: last.Token})
-	t.line("Now it was %s, with token %s.", next.Worker, short(next.Token))
+	t.say("Four programs write into one logbook. They must not write at the same time, so each of them takes a lock first.")
+	first := t.keep(after(Lock{}))
+	t.say(fmt.Sprintf("Whoever gets the lock also gets a number, the token, and writes with it. %s holds the lock, with token %d.", first.Worker, first.Token),
+		holds(first))
+	t.release()
+	next := t.keep(after(first))
+	t.say(fmt.Sprintf("Now %s holds it, with token %d. The token is higher each time.", next.Worker, next.Token), holds(next))
 }
 
 func killLeader(t *teller) {
 	var leader string
-	t.await(func(s *State) bool { leader = s.Leader; return leader != "" })
-	t.line("The agents keep the lock together. One of them leads: %s. We kill it while somebody holds the lock.", leader)
-	t.pause()
-	holder := t.newHolder(func(s *State, w *Worker) bool { leader = s.Leader; return leader != "" && w.Agent != leader })
+	var voters int
+	t.await(func(s *State) bool { leader, voters = s.Leader, s.voters(); return leader != "" })
+	if voters == 1 {
+		t.say("This cluster has one voter, so no other can take over from it. To see that, start the demo without --voters.")
+		return
+	}
+	t.say(fmt.Sprintf("The agents keep the lock together. One of them leads: %s. We kill it while somebody holds the lock.", leader), leads(leader))
+	before := t.lock()
+	holder := t.keep(func(s *State, l Lock) bool {
+		leader = s.Leader
+		return l.Token > before.Token && leader != "" && s.Worker(l.Worker).Agent != leader
+	})
 	t.do(Kill, leader)
-	t.line("%s is dead. %s holds the lock.", leader, holder.Worker)
+	t.say(fmt.Sprintf("%s is dead. %s holds the lock, with token %d.", leader, holder.Worker, holder.Token), is(leader, Dead), holds(holder))
 	var next string
 	t.await(func(s *State) bool { next = s.Leader; return next != "" && next != leader })
-	t.await(func(s *State) bool { return s.wrote(holder) })
-	t.say("%s leads now. %s has kept the lock and token %s, and has written as if nothing had happened.", next, holder.Worker, short(holder.Token))
-	t.pause()
+	t.say(fmt.Sprintf("%s leads now. %s has kept the lock and token %d, and has written as if nothing had happened.", next, holder.Worker, holder.Token),
+		leads(next), holds(holder), wrote(holder))
+	t.release()
 	t.do(Restore, leader)
-	t.line("We start %s again. It catches up by itself.", leader)
-	t.await(func(s *State) bool { return s.Agent(leader).Condition == Up })
+	t.say(fmt.Sprintf("%s runs again. It catches up by itself.", leader), is(leader, Up))
 }
 
 func writeLate(t *teller) {
-	t.line("Any program can be paused at any moment, for example when its host is out of memory. We pause the one that holds the lock.")
-	t.pause()
-	paused := t.newHolder(func(*State, *Worker) bool { return true })
+	t.say("Any program can be paused at any moment, for example when its host is out of memory. We pause the next one that gets the lock.")
+	paused := t.keep(after(t.lock()))
 	t.do(Pause, paused.Worker)
-	t.line("%s is paused. It cannot renew the lock, so the lock expires after some seconds.", paused.Worker)
-	t.pause()
-	next := t.written(paused)
-	t.line("%s has got the lock and has written, with token %s.", next.Worker, short(next.Token))
-	t.say("Now %s goes on. It does not know that it was paused, and writes.", paused.Worker)
-	t.pause()
+	t.release()
+	isPaused := func(s *State) bool { return s.Worker(paused.Worker).Condition == Paused && !wrote(paused)(s) }
+	t.say(fmt.Sprintf("%s is paused before its write. It cannot renew the lock, so the lock expires after some seconds.", paused.Worker), isPaused)
+	next := t.keep(after(paused))
+	t.say(fmt.Sprintf("%s has got the lock, with token %d.", next.Worker, next.Token), holds(next))
+	t.say(fmt.Sprintf("%s does not know that. We let it go on, and it will write with its old token, %d.", paused.Worker, paused.Token), isPaused)
 	t.do(Restore, paused.Worker)
-	var refused Entry
-	t.await(func(s *State) bool {
-		for _, e := range s.Book {
-			if e.Refused && e.Token == paused.Token {
-				refused = e
-				return true
-			}
-		}
-		return false
-	})
-	t.line("Refused. The logbook has seen token %s, and %s is lower. A lock alone cannot stop a late write. Its token can.", short(refused.Highest), short(paused.Token))
+	t.say(fmt.Sprintf("Refused. The logbook has seen token %d, and %d is lower. A lock alone cannot stop a late write. Its token can.", next.Token, paused.Token),
+		refused(paused))
 }
 
-// short abbreviates a token of seven or more digits to its last four,
-// as the page's script does.
-func short(token uint64) string {
-	if token < 1e6 {
-		return strconv.FormatUint(token, 10)
+// lock returns the lock as it is now.
+func (t *teller) lock() (l Lock) {
+	t.story.board.look(func(s *State) { l = s.Lock })
+	return l
+}
+
+// after fits every holder that got the lock later than l.
+func after(l Lock) func(*State, Lock) bool {
+	return func(_ *State, next Lock) bool { return next.Token > l.Token }
+}
+
+// holds claims that the page shows the brass disc at l's worker.
+func holds(l Lock) claim {
+	return func(s *State) bool {
+		w := s.Worker(l.Worker)
+		return s.Lock == l && w != nil && w.Doing == Holds && w.Token == l.Token &&
+			!slices.ContainsFunc(s.Workers, func(other Worker) bool { return other.Token > l.Token })
 	}
-	return fmt.Sprintf("…%04d", token%1e4)
 }
 
-// newHolder waits until a worker that satisfies fits has just got the lock.
-func (t *teller) newHolder(fits func(*State, *Worker) bool) (got Lock) {
-	var before Lock
-	t.await(func(s *State) bool { before = s.Lock; return true })
-	t.await(func(s *State) bool {
-		got = s.Lock
-		w := s.Worker(got.Worker)
-		return got.Token > before.Token && w != nil && w.Doing == Holds && w.Token == got.Token && fits(s, w)
-	})
-	return got
+func leads(agent string) claim {
+	return func(s *State) bool { return s.Leader == agent }
 }
 
-// written waits for an accepted logbook write with a token above l.Token.
-func (t *teller) written(l Lock) (e Entry) {
-	t.await(func(s *State) bool {
-		if len(s.Book) == 0 || s.Book[0].Refused || s.Book[0].Token <= l.Token {
-			return false
-		}
-		e = s.Book[0]
-		return true
-	})
-	return e
+func is(agent string, c Condition) claim {
+	return func(s *State) bool { return s.Agent(agent).Condition == c }
 }
 
-// wrote reports whether the holder of a lock has written with its token.
-func (s *State) wrote(l Lock) bool {
-	for _, e := range s.Book {
-		if !e.Refused && e.Token == l.Token {
-			return true
+func wrote(l Lock) claim {
+	return func(s *State) bool {
+		return slices.ContainsFunc(s.Book, func(e Entry) bool { return e.Token == l.Token && !e.Refused })
+	}
+}
+
+func refused(l Lock) claim {
+	return func(s *State) bool {
+		return slices.ContainsFunc(s.Book, func(e Entry) bool { return e.Token == l.Token && e.Refused })
+	}
+}
+
+func (s *State) voters() (n int) {
+	for _, a := range s.Agents {
+		if a.Votes {
+			n++
 		}
 	}
-	return false
+	return n
 }

@@ -2,14 +2,14 @@ package show
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 )
 
 const (
-	// stepTimeout limits each wait in the story. A longer wait means that the visitor broke something
-	// else.
+	// stepTimeout limits each wait in the story.
 	stepTimeout = 30 * time.Second
 	// restoreTimeout limits the time to undo injected faults after an aborted step.
 	restoreTimeout = 5 * time.Second
@@ -20,8 +20,10 @@ const (
 // ending is the closing line, shown only after all steps have played.
 const ending = "Now take a lock yourself: the terminal in which the demo runs says what to type."
 
-// failure replaces the lines of a step that cannot go on.
-const failure = "This did not work out: something else was broken at the same time, or the cluster has fewer than three voters. Play it again."
+// failure replaces the line of a step that cannot go on.
+const failure = "The story has stopped, because the cluster did something else. That happens if this host is too busy, or if an agent is stopped from a terminal."
+
+var errOvertaken = errors.New("what the story says is no longer true")
 
 // Telling is the progress of the story.
 type Telling struct {
@@ -30,8 +32,23 @@ type Telling struct {
 	// Step is the number of the current or last played step, or 0 before the first and after Stop.
 	Step    int  `json:"step"`
 	Playing bool `json:"playing"`
-	// Lines is the current step's narration so far.
-	Lines []string `json:"lines"`
+	// Line is what the story says now. The board removes it as soon as it is no longer true.
+	Line string `json:"line"`
+
+	claims []claim // what Line says about the state
+	kept   Lock    // the hold that lasts while the story speaks of it
+}
+
+// A claim is something that a line says about the state.
+type claim func(*State) bool
+
+func (s *State) meets(claims []claim) bool {
+	for _, c := range claims {
+		if !c(s) {
+			return false
+		}
+	}
+	return true
 }
 
 // Story is the page's guided tour. Its steps inject real faults and narrate the results.
@@ -74,21 +91,29 @@ func (s *Story) Play(step int) error {
 		if ctx.Err() != nil {
 			return // Stop or the next Play says what the page shows now
 		}
-		if number > len(steps) && step == 0 {
-			s.board.Change(func(st *State) { st.Story.Lines = append(st.Story.Lines, ending) })
-		}
-		s.board.Change(func(st *State) { st.Story.Playing = false })
+		s.board.Change(func(st *State) {
+			st.Story.Playing = false
+			if number > len(steps) && step == 0 {
+				st.Story.Line, st.Story.claims = ending, nil
+			}
+		})
 	}()
 	return nil
 }
 
-// Stop ends the story, and waits for its goroutine to exit. It removes the story's lines, because the
-// faults that they describe are undone.
+// Stop ends the story, and waits for its goroutine to exit. It removes the story's line, because the
+// faults that it describes are undone.
 func (s *Story) Stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.end()
-	s.board.Change(func(st *State) { st.Story.Step, st.Story.Playing, st.Story.Lines = 0, false, []string{} })
+	s.board.Change(func(st *State) { st.Story = Telling{Steps: titles()} })
+}
+
+// playing reports whether the story plays.
+func (s *Story) playing() (is bool) {
+	s.board.look(func(st *State) { is = st.Story.Playing })
+	return is
 }
 
 func (s *Story) end() {
@@ -100,14 +125,12 @@ func (s *Story) end() {
 
 // tell plays one step. It returns false if the step failed or was cancelled.
 func (s *Story) tell(ctx context.Context, number int) bool {
-	s.board.Change(func(st *State) {
-		st.Story.Step, st.Story.Playing, st.Story.Lines = number, true, []string{}
-	})
-	t := &teller{ctx: ctx, story: s, read: time.Now()}
+	s.board.Change(func(st *State) { st.Story = Telling{Steps: titles(), Step: number, Playing: true} })
+	t := &teller{ctx: ctx, story: s}
 	t.restore()
 	t.await(healthy)
 	steps[number-1].tell(t)
-	t.pause()
+	t.release()
 	if t.err == nil {
 		return true
 	}
@@ -117,7 +140,7 @@ func (s *Story) tell(ctx context.Context, number int) bool {
 	after := &teller{ctx: restoring, story: s}
 	after.restore()
 	if ctx.Err() == nil {
-		s.board.Change(func(st *State) { st.Story.Lines = []string{failure} })
+		s.board.Change(func(st *State) { st.Story.Line, st.Story.claims = failure, nil })
 	}
 	return false
 }
@@ -126,41 +149,58 @@ func (s *Story) tell(ctx context.Context, number int) bool {
 type teller struct {
 	ctx   context.Context
 	story *Story
-	read  time.Time // when the visitor should have finished reading the last line
 	err   error
 }
 
-// say adds a line of narration after the previous line's reading time.
-func (t *teller) say(format string, args ...any) {
-	t.pause()
-	t.line(format, args...)
-}
-
-// line adds a line at once.
-func (t *teller) line(format string, args ...any) {
+// say shows a line once its claims are true, and gives the visitor time to read it. The step fails if
+// they become false in that time.
+func (t *teller) say(line string, claims ...claim) {
+	t.await(func(s *State) bool { return s.meets(claims) })
 	if t.err != nil {
 		return
 	}
-	text := fmt.Sprintf(format, args...)
-	t.read = time.Now().Add(readTime + time.Duration(len(text))*readTimeOfLetter)
-	t.story.board.Change(func(s *State) { s.Story.Lines = append(s.Story.Lines, text) })
-}
-
-// pause gives the visitor time to read the last line.
-func (t *teller) pause() {
-	if t.err == nil && !wait(t.ctx, time.After(time.Until(t.read))) {
+	t.story.board.Change(func(s *State) { s.Story.Line, s.Story.claims = line, claims })
+	reading, cancel := context.WithTimeout(t.ctx, readTime+time.Duration(len(line))*readTimeOfLetter)
+	defer cancel()
+	if t.story.board.Await(reading, func(s *State) bool { return s.Story.Line == "" }) == nil {
+		t.err = errOvertaken
+	} else {
 		t.err = t.ctx.Err()
 	}
 }
 
-// await waits until f returns true.
+// await waits until f returns true. The step fails if the holder that the story keeps loses the lock.
 func (t *teller) await(f func(*State) bool) {
 	if t.err != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, stepTimeout)
 	defer cancel()
-	t.err = t.story.board.Await(ctx, f)
+	var lost bool
+	t.err = t.story.board.Await(ctx, func(s *State) bool {
+		lost = s.Story.kept != Lock{} && !holds(s.Story.kept)(s)
+		return lost || f(s)
+	})
+	if lost {
+		t.err = errOvertaken
+	}
+}
+
+// keep waits for a holder that fits and has not written yet, and lets it keep the lock until release.
+func (t *teller) keep(fits func(*State, Lock) bool) (got Lock) {
+	t.await(func(s *State) bool {
+		got = s.Lock
+		if holds(got)(s) && !wrote(got)(s) && fits(s, got) {
+			s.Story.kept = got
+		}
+		return s.Story.kept != Lock{}
+	})
+	return got
+}
+
+// release lets the workers take turns again.
+func (t *teller) release() {
+	t.story.board.Change(func(s *State) { s.Story.kept = Lock{} })
 }
 
 func (t *teller) do(a Action, name string) {
@@ -174,7 +214,7 @@ func (t *teller) restore() {
 	var broken []string
 	t.await(func(s *State) bool {
 		for _, a := range s.Agents {
-			if a.Condition != Up && a.Condition != Starting {
+			if a.Broken() {
 				broken = append(broken, a.Name)
 			}
 		}

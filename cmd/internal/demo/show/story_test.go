@@ -1,8 +1,10 @@
 package show
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -27,7 +29,7 @@ func newCluster() *cluster {
 		agents = append(agents, Agent{Name: name, Votes: true, Condition: Up})
 	}
 	c.board = NewBoard(agents, []Worker{{Name: "Ann", Agent: "n1", Condition: Up}, {Name: "Ben", Agent: "n3", Condition: Up}})
-	c.board.Update(agents, "n1")
+	c.board.Update(agents, "n1", "")
 	return c
 }
 
@@ -84,81 +86,159 @@ func (c *cluster) work(ctx context.Context) {
 		}
 		c.board.Write(Entry{Number: number, Worker: name, Token: with, Refused: refused, Highest: token})
 	}
-	for turn := 0; ctx.Err() == nil; turn++ {
-		var name string
-		paused := false
-		c.board.Change(func(s *State) {
-			if s.Leader == "" {
-				s.Leader = elect(s.Agents)
+	paused := func(name string) (is bool) {
+		c.board.look(func(s *State) { is = s.Worker(name).Condition == Paused })
+		return is
+	}
+	// While time passes, the voters elect a leader, and workers that were resumed write.
+	pass := func(d time.Duration) {
+		time.Sleep(d)
+		c.board.Change(func(s *State) { s.Leader = cmp.Or(s.Leader, elect(s.Agents)) })
+		for name, with := range late {
+			if !paused(name) {
+				delete(late, name)
+				write(name, with)
+				c.board.Report(name, Rests, 0)
 			}
-			w := &s.Workers[turn%len(s.Workers)]
-			name, paused = w.Name, w.Condition == Paused
-		})
-		if paused {
-			continue
 		}
-		if with := late[name]; with != 0 {
-			delete(late, name)
-			write(name, with)
+	}
+	for turn := 0; ctx.Err() == nil; turn++ {
+		name := []string{"Ann", "Ben"}[turn%2]
+		if paused(name) {
+			continue
 		}
 		token++
 		c.board.Report(name, Holds, token)
-		c.board.Change(func(s *State) { s.Lock = Lock{name, token} })
-		time.Sleep(c.turn)
-		c.board.Change(func(s *State) { paused = s.Worker(name).Condition == Paused })
-		if paused {
+		c.board.Observe(Lock{name, token}, nil)
+		pass(c.turn)
+		if paused(name) {
 			late[name] = token
-			time.Sleep(c.turn / 3)
+			pass(c.turn / 3)
 			continue
 		}
 		write(name, token)
+		for c.board.Keeps(token) && ctx.Err() == nil {
+			pass(c.turn / 10)
+		}
 		c.board.Report(name, Rests, 0)
 	}
 }
 
-func (c *cluster) telling(t *testing.T) (now Telling) {
-	if err := c.board.Await(t.Context(), func(s *State) bool { now = s.Story; now.Lines = slices.Clone(now.Lines); return true }); err != nil {
-		t.Fatal(err)
-	}
+func (c *cluster) telling() (now Telling) {
+	c.board.look(func(s *State) { now = s.Story })
 	return now
+}
+
+// What a line can say about the present, and where the page shows that.
+var statements = map[string]func(s *State, name string) bool{
+	`(Ann|Ben) (?:holds|has kept|has got)`: func(s *State, name string) bool { return s.Lock.Worker == name && s.Worker(name).Doing == Holds },
+	`(?:with|and) token (\d+)`:             func(s *State, token string) bool { return fmt.Sprint(s.Lock.Token) == token },
+	`(\w+) leads now`:                      func(s *State, name string) bool { return s.Leader == name },
+	`leads: (\w+)`:                         func(s *State, name string) bool { return s.Leader == name },
+	`(\w+) is dead`:                        func(s *State, name string) bool { return s.Agent(name).Condition == Dead },
+	`(\w+) is paused`:                      func(s *State, name string) bool { return s.Worker(name).Condition == Paused },
+}
+
+// listen returns the lines that the story shows until it has been over for a while. Each must agree with
+// the board for as long as it is shown.
+func (c *cluster) listen(t *testing.T) (lines []string) {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	_ = c.board.Await(ctx, func(s *State) bool { // it returns when ctx ends
+		line := s.Story.Line
+		if line != "" && !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+		for pattern, shown := range statements {
+			if said := regexp.MustCompile(pattern).FindStringSubmatch(line); said != nil && !shown(s, said[1]) {
+				t.Errorf("the story says %q, but the board has %+v", line, s)
+			}
+		}
+		return false
+	})
+	return lines
 }
 
 func TestStory(t *testing.T) {
 	for _, c := range []struct {
+		name      string
 		step      int
+		prepare   func(*State)
 		did, says []string
 	}{
-		{1, nil, []string{"Four programs", "token", "Now it was"}},
-		{2, []string{"kill n1", "restore n1"}, []string{"n1. We kill it", "n1 is dead. Ben holds the lock", "n2 leads now. Ben has kept the lock and token", "We start n1 again"}},
-		{3, []string{"pause Ben", "restore Ben"}, []string{"can be paused", "Ben is paused", "Ann has got the lock", "Ben goes on", "Refused. The logbook has seen token"}},
+		{"turns", 1, nil, nil, []string{"Four programs", "Ann holds the lock, with token 3", "Now Ben holds it, with token 4"}},
+		{"the leader dies", 2, nil, []string{"kill n1", "restore n1"},
+			[]string{"n1. We kill it", "n1 is dead. Ben holds the lock", "n2 leads now. Ben has kept the lock and token 4", "n1 runs again"}},
+		{"the only voter", 2, func(s *State) { s.Agent("n2").Votes, s.Agent("n3").Votes = false, false }, nil, []string{"has one voter"}},
+		{"a late write", 3, nil, []string{"pause Ben", "restore Ben"},
+			[]string{"can be paused", "Ben is paused", "Ann has got the lock", "Ben does not know", "Refused. The logbook has seen token 5, and 4 is lower"}},
 	} {
-		t.Run(titles()[c.step-1], func(t *testing.T) {
+		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				demo := newCluster()
+				if c.prepare != nil {
+					demo.board.Change(c.prepare)
+				}
 				defer demo.begin()()
 				time.Sleep(2 * time.Second)
-				story := NewStory(demo.board, demo.do)
-				began := time.Now()
-				if err := story.Play(c.step); err != nil {
+				if err := NewStory(demo.board, demo.do).Play(c.step); err != nil {
 					t.Fatal(err)
 				}
-				<-story.done
-				told := demo.telling(t)
-				if told.Playing || told.Step != c.step || len(told.Lines) != len(c.says) {
-					t.Fatalf("%+v", told)
+				if lines := demo.listen(t); !slices.EqualFunc(lines, c.says, strings.Contains) {
+					t.Errorf("said %q, want %q", lines, c.says)
 				}
-				for i, want := range c.says {
-					if !strings.Contains(told.Lines[i], want) {
-						t.Errorf("line %d is %q, without %q", i+1, told.Lines[i], want)
-					}
+				if told := demo.telling(); told.Playing || told.Step != c.step {
+					t.Errorf("%+v", told)
 				}
 				if !slices.Equal(demo.did, c.did) {
 					t.Errorf("did %q, want %q", demo.did, c.did)
 				}
-				if took := time.Since(began); took > 40*time.Second {
-					t.Errorf("this step takes %s: all of them are to take a minute", took)
-				}
 			})
+		})
+	}
+}
+
+func TestWholeStory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		demo := newCluster()
+		defer demo.begin()()
+		story, began := NewStory(demo.board, demo.do), time.Now()
+		if err := story.Play(0); err != nil {
+			t.Fatal(err)
+		}
+		<-story.done
+		if took, told := time.Since(began), demo.telling(); took > 80*time.Second || told.Line != ending {
+			t.Errorf("it is to take about a minute, but after %s: %+v", took, told)
+		}
+	})
+}
+
+// A busy host or a command in a terminal can make a line false. The story then says so at once.
+func TestStoryIsOvertaken(t *testing.T) {
+	for _, c := range []struct {
+		step   int
+		line   string
+		change func(*State)
+	}{
+		{2, "One of them leads", func(s *State) { s.Leader = "n3" }},
+		{2, "is dead", func(s *State) { s.Lock.Worker = "" }},
+		{3, "is paused", func(s *State) { s.Worker(s.Lock.Worker).Condition = Up }},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			demo := newCluster()
+			defer demo.begin()()
+			story := NewStory(demo.board, demo.do)
+			if err := story.Play(c.step); err != nil {
+				t.Fatal(err)
+			}
+			if err := demo.board.Await(t.Context(), func(s *State) bool { return strings.Contains(s.Story.Line, c.line) }); err != nil {
+				t.Fatal(err)
+			}
+			demo.board.Change(c.change)
+			synctest.Wait()
+			if told := demo.telling(); told.Playing || told.Line != failure || told.kept != (Lock{}) {
+				t.Errorf("%s: %+v", c.line, told)
+			}
 		})
 	}
 }
@@ -179,7 +259,7 @@ func TestStoryIsStopped(t *testing.T) {
 		if want := []string{"kill n1", "restore n1"}; !slices.Equal(demo.did, want) {
 			t.Errorf("did %q, want %q", demo.did, want)
 		}
-		if told := demo.telling(t); told.Playing || told.Step != 0 || len(told.Lines) != 0 {
+		if told := demo.telling(); told.Playing || told.Step != 0 || told.Line != "" {
 			t.Errorf("%+v", told)
 		}
 	})
@@ -195,8 +275,8 @@ func TestStoryThatCannotGoOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-story.done
-		told := demo.telling(t)
-		if told.Playing || told.Step != 1 || len(told.Lines) != 1 || !strings.Contains(told.Lines[0], "Play it again") {
+		told := demo.telling()
+		if told.Playing || told.Step != 1 || told.Line != failure {
 			t.Errorf("%+v", told)
 		}
 		if err := story.Play(4); err == nil {

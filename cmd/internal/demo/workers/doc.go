@@ -5,7 +5,7 @@
 // socket. It takes the lock, shows its token to the logbook, works for some seconds, writes to the
 // logbook, and releases the lock. Like most programs, it does not recheck the lock before it writes,
 // so a paused worker writes after its lease has expired. The logbook has seen the next holder's token
-// by then, and refuses the write.
+// by then, and refuses the write. While the story speaks of a holder, that one keeps the lock after its write.
 //
 // Some workers are written in Go, with the SDK. The others are written in Python, and need only
 // the standard library: they use the agent's JSON interface.

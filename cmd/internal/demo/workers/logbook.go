@@ -20,6 +20,7 @@ const workerHeader = "Worker"
 
 // logbook is the resource that the lock protects. It refuses requests with a stale fencing token.
 // A POST writes an entry. A GET only shows the token, so that older ones are refused from then on.
+// The status 202 asks the worker to keep the lock, because the story speaks of it.
 type logbook struct {
 	tokens *guard.Guard
 	board  *show.Board
@@ -46,13 +47,15 @@ func (b *logbook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	if r.Method != http.MethodPost {
-		return
+	if r.Method == http.MethodPost {
+		if !stale {
+			b.number++
+		}
+		b.board.Write(show.Entry{Worker: r.Header.Get(workerHeader), Token: token, Refused: stale, Number: b.number, Highest: b.tokens.Highest(LockName)})
 	}
-	if !stale {
-		b.number++
+	if !stale && b.board.Keeps(token) {
+		w.WriteHeader(http.StatusAccepted)
 	}
-	b.board.Write(show.Entry{Worker: r.Header.Get(workerHeader), Token: token, Refused: stale, Number: b.number, Highest: b.tokens.Highest(LockName)})
 }
 
 // serveLogbook serves a logbook on a Unix socket.

@@ -14,10 +14,12 @@ import (
 	"github.com/raftlock/raftlock/sdk/go/guard/httpguard"
 )
 
-// Keep workTime, restTime and ttl in sync with worker.py.
+// Keep workTime, restTime, keepTime and ttl in sync with worker.py.
 const (
 	// workTime is how long a worker holds the lock, and restTime how long it rests afterwards.
 	workTime, restTime = 3 * time.Second, time.Second
+	// keepTime is how often a worker that keeps the lock for the story asks whether it still should.
+	keepTime = 250 * time.Millisecond
 	// ttl is short, so that visitors need not wait long for the lock of a paused worker. It is
 	// longer than an election.
 	ttl          = 4 * time.Second
@@ -109,29 +111,33 @@ func (w *goWorker) turn(ctx context.Context, session *raftlock.Session) error {
 // use does the work of one turn. A refused write is not an error: the page shows it.
 func (w *goWorker) use(ctx context.Context, token uint64) error {
 	// Until the logbook has seen this token, it would accept a late write of the previous holder.
-	if accepted, err := w.send(ctx, http.MethodGet, token); !accepted {
+	if status, err := w.send(ctx, http.MethodGet, token); status != http.StatusOK {
 		return err
 	}
 	if err := w.say(show.Holds, token); err != nil {
 		return err
 	}
 	time.Sleep(workTime)
-	_, err := w.send(ctx, http.MethodPost, token)
+	status, err := w.send(ctx, http.MethodPost, token)
+	for status == http.StatusAccepted {
+		time.Sleep(keepTime)
+		status, err = w.send(ctx, http.MethodGet, token)
+	}
 	return err
 }
 
 // send sends a request with a token to the logbook.
-func (w *goWorker) send(ctx context.Context, method string, token uint64) (accepted bool, err error) {
+func (w *goWorker) send(ctx context.Context, method string, token uint64) (status int, err error) {
 	r, err := http.NewRequestWithContext(ctx, method, "http://logbook/", nil)
 	if err != nil {
-		return false, err
+		return 0, err
 	}
 	httpguard.SetToken(r.Header, token)
 	r.Header.Set(workerHeader, w.job.Name)
 	answer, err := w.logbook.Do(r)
 	if err != nil {
-		return false, fmt.Errorf("logbook: %w", err)
+		return 0, fmt.Errorf("logbook: %w", err)
 	}
 	_ = answer.Body.Close() // only the status matters
-	return answer.StatusCode == http.StatusOK, nil
+	return answer.StatusCode, nil
 }

@@ -10,7 +10,7 @@ import sys
 import time
 import uuid
 
-WORK_TIME, REST_TIME, TTL = 3, 1, "4s"  # as in work.go
+WORK_TIME, REST_TIME, KEEP_TIME, TTL = 3, 1, 0.25, "4s"  # as in work.go
 name, agent, logbook = sys.argv[1:]
 
 
@@ -46,7 +46,11 @@ def use(token: int) -> None:
     if status == 200:
         say("holds", token)
         time.sleep(WORK_TIME)
-        send(logbook, "POST", "/", headers=headers)
+        status, _ = send(logbook, "POST", "/", headers=headers)
+    while status == 202:  # the story speaks of this holder, so it keeps the lock
+        send(agent, "POST", "/locks/renew", {"key": "logbook", "version": token, "ttl": TTL})
+        time.sleep(KEEP_TIME)
+        status, _ = send(logbook, "GET", "/", headers=headers)
 
 
 # Each turn has its own request id, and so its own token. A retry keeps the id, and so its place.

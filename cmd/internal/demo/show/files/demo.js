@@ -1,6 +1,6 @@
 // Draws the state that the demo sends after each change, and sends back what the visitor does.
 
-import { $, make, write, short, clock, trouble, listen } from './dom.js';
+import { $, make, write, clock, trouble, listen } from './dom.js';
 
 const answerTimeout = 10000; // milliseconds
 
@@ -31,6 +31,9 @@ function button(text, label, press) {
 
 // ---- hosts and workers ----
 
+// Reports whether an agent has a fault that the visitor can undo.
+const broken = (agent) => agent.condition !== 'up' && agent.condition !== 'starting';
+
 const hosts = new Map();
 const workers = new Map();
 
@@ -60,12 +63,13 @@ function makeHost(agent) {
 function drawHost(agent, leader) {
   if (!hosts.has(agent.name)) hosts.set(agent.name, makeHost(agent));
   const h = hosts.get(agent.name);
-  const up = agent.condition === 'up' || agent.condition === 'starting';
+  const up = !broken(agent);
   const leads = agent.name === leader;
   h.e.className = agent.votes ? 'voter' : 'forwarder';
   h.sign.className = `sign ${agent.condition === 'cut off' ? 'cut' : agent.condition} ${leads ? 'leads' : ''} ${agent.votes ? '' : 'forwards'}`;
   h.rail.className = agent.condition === 'cut off' ? 'rail broken' : 'rail';
-  write(h.role, agent.condition !== 'up' ? agent.condition : leads ? 'leader' : agent.votes ? 'voter' : 'forwarder');
+  const role = leads ? 'leader' : agent.votes ? 'voter' : 'forwarder';
+  write(h.role, { up: role, starting: 'no answer yet' }[agent.condition] ?? agent.condition);
   h.role.className = up ? 'role' : 'role bad';
   const focused = h.actions.contains(document.activeElement);
   const changed = h.restore.hidden !== up;
@@ -93,11 +97,13 @@ function activity(worker, { lock, agents }, holds) {
     if (paused) return holds ? 'paused' : 'paused; lock lost';
     return holds ? 'holds the lock' : 'has lost it';
   }
+  const agent = agents.find((a) => a.name === worker.agent);
   if (paused && lock.worker === worker.name) return 'paused; has the lock';
+  if (broken(agent) && lock.worker === worker.name) return 'no agent; has the lock';
   if (paused) return worker.place ? `paused; number ${worker.place}` : 'paused';
   if (worker.place) return `number ${worker.place} in queue`;
   if (worker.doing === 'rests') return 'rests';
-  return agents.find((a) => a.name === worker.agent).condition === 'up' ? 'asks for the lock' : 'waits for its agent';
+  return agent.condition === 'up' ? 'asks for the lock' : 'waits for its agent';
 }
 
 // Reports whether a worker holds the lock. A worker can report its new token before the cluster does.
@@ -115,7 +121,8 @@ function drawWorker(worker, state) {
   w.e.className = `worker ${w.paused ? 'paused' : holds ? 'holds' : ''}`;
   w.token.hidden = !believes;
   w.token.className = holds ? 'token' : 'token old';
-  write(w.token, short(worker.token));
+  write(w.token, worker.token);
+  w.token.classList.toggle('long', worker.token >= 1e4);
   write(w.doing, activity(worker, state, holds));
   write(w.pause, w.paused ? 'Resume' : 'Pause');
   w.pause.setAttribute('aria-label', `${w.pause.textContent} ${worker.name}`);
@@ -125,13 +132,20 @@ function drawWorker(worker, state) {
 const numbers = ['none', 'one', 'two', 'three', 'four', 'five'];
 
 // Describes the leader, and how many more voters may fail.
-function quorum(agents, leader, holder) {
+function quorum({ agents, leader, busy }, holder) {
   const voters = agents.filter((a) => a.votes);
   const up = voters.filter((a) => a.condition === 'up').length;
+  const running = voters.filter((a) => !broken(a)).length;
   const needed = Math.floor(voters.length / 2) + 1;
-  if (leader && up >= needed) return `${leader} leads. ${['If one more voter fails, nobody gets the lock.', 'One more voter may fail.'][up - needed] ?? `${up - needed} more voters may fail.`}`;
-  if (up >= needed) return `The voters elect a new leader.${holder ? ` ${holder} keeps the lock.` : ''}`;
-  return `Nobody gets the lock: ${numbers[needed]} of the ${numbers[voters.length]} voters must work, and ${numbers[up]} ${up === 1 ? 'does' : 'do'}. Bring one back.`;
+  if (running < needed) {
+    const rule = voters.length === 1 ? 'the only voter must work'
+      : `${numbers[needed]} of the ${numbers[voters.length]} voters must work, and ${numbers[running]} ${running === 1 ? 'does' : 'do'}`;
+    return `Nobody gets the lock: ${rule}. Bring ${voters.length === 1 ? 'it' : numbers[needed - running]} back.`;
+  }
+  if (busy) return busy;
+  if (up < needed) return 'Most voters run, but too few of them answer yet.';
+  if (!leader) return `The voters elect a new leader.${holder ? ` ${holder} keeps the lock.` : ''}`;
+  return `${leader} leads. ${['If one more voter fails, nobody gets the lock.', 'One more voter may fail.'][up - needed] ?? `${up - needed} more voters may fail.`}`;
 }
 
 // Animates the token's move from the previous holder to the next.
@@ -166,12 +180,17 @@ function drawList(list, items, keyOf, draw) {
   }
 }
 
+function outcome({ refused, late, highest, number }) {
+  if (refused) return `refused: token ${highest} was here`;
+  return late ? `entry ${number}: late, but accepted, because the logbook has seen no higher token yet` : `entry ${number}`;
+}
+
 function drawEntry(entry) {
   const e = make('li', entry.refused ? 'refused' : '');
   e.append(
-    make('span', entry.refused ? 'token small old' : 'token small', short(entry.token)),
+    make('span', entry.refused ? 'token small old' : 'token small', entry.token),
     make('span', 'who', entry.worker),
-    make('span', entry.refused ? '' : 'soft', entry.refused ? `refused: token ${short(entry.highest)} was here` : `entry ${entry.number}`),
+    make('span', entry.refused || entry.late ? '' : 'soft', outcome(entry)),
   );
   return e;
 }
@@ -187,26 +206,27 @@ function drawNews(news) {
 // ---- the story ----
 
 // The guided tour (story) replaces the introduction while it plays. If it reaches its end, its last
-// lines stay until the visitor injects a fault.
+// line stays while it is true, or until the visitor injects a fault.
 const introduction = [...$('lines').children];
+const line = make('p');
 let told = false;
 
 function introduce() {
   if (!told) return;
   told = false;
-  $('lines').className = '';
   $('lines').replaceChildren(...introduction);
   $('steps').querySelector('[aria-current]')?.removeAttribute('aria-current');
 }
 
 function act(what, name) {
-  if (!document.body.classList.contains('playing')) introduce();
+  introduce();
   send('do', { do: what, name });
 }
 
 function drawPlaying(playing) {
   document.body.classList.toggle('playing', playing);
   const focused = document.activeElement === $('play') || document.activeElement === $('stop');
+  for (const b of $('hosts').querySelectorAll('button')) b.disabled = playing;
   $('play').hidden = playing;
   $('stop').hidden = !playing;
   if (focused) (playing ? $('stop') : $('play')).focus();
@@ -222,21 +242,15 @@ function drawStory(story) {
     });
   }
   drawPlaying(story.playing);
-  if (!story.step) introduce();
-  const lines = $('lines');
-  if (story.playing && !told) lines.replaceChildren();
+  if (!story.playing && !story.line) introduce();
+  if (story.playing && !told) $('lines').replaceChildren(line);
   told ||= story.playing;
   if (!told) return;
   [...steps.children].forEach((e, i) => {
     if (i + 1 === story.step) e.firstChild.setAttribute('aria-current', 'step');
     else e.firstChild.removeAttribute('aria-current');
   });
-  lines.className = 'told';
-  while (lines.children.length > story.lines.length) lines.lastChild.remove();
-  story.lines.forEach((text, i) => {
-    if (!lines.children[i]) lines.append(make('p'));
-    write(lines.children[i], text);
-  });
+  write(line, story.line);
 }
 
 const play = (step) => send('story', { step });
@@ -252,7 +266,7 @@ function draw(state) {
   for (const worker of state.workers) holder = drawWorker(worker, state) ?? holder;
   moveToken(holder);
   document.body.classList.toggle('leaderless', !state.leader);
-  write($('leader'), quorum(state.agents, state.leader, holder?.name));
+  write($('leader'), quorum(state, holder?.name));
   drawList($('book'), state.book, (e) => `${e.number} ${e.token} ${e.refused}`, drawEntry);
   drawList($('news'), state.news, (n) => n.at, drawNews);
   drawStory(state.story);
