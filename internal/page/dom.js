@@ -24,12 +24,6 @@ export function fill(e, children) {
   if (text(children) !== text(e.children)) e.replaceChildren(...children);
 }
 
-// Shortens a long token to its last four digits, which are enough to compare tokens. Tokens have 16
-// digits after a restart of the whole cluster.
-export function short(token) {
-  return token < 1e6 ? String(token) : `…${String(token).slice(-4)}`;
-}
-
 const time = new Intl.DateTimeFormat([], { hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle: 'h23' });
 export const clock = (date) => time.format(date);
 
