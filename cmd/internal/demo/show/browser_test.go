@@ -106,7 +106,7 @@ func TestPageInBrowser(t *testing.T) {
 	p.Sees("#leader", "The host is too busy.")
 	demo.board.Update([]Agent{{"n1", true, Up}, {"n2", true, Up}, {"n3", true, Dead}}, "n1", "")
 
-	nothingOverlaps(t, p, demo.board)
+	nothingOverlaps(t, p, s.Link(), demo.board)
 
 	// From here on, no press gets an answer. The second click of a double click is no press.
 	var presses int
@@ -144,14 +144,14 @@ const overlaps = `(() => {
 })()`
 
 // nothingOverlaps shows clusters of several sizes, with long tokens, and then the board as it was.
-func nothingOverlaps(t *testing.T, p *browser.Page, board *Board) {
+func nothingOverlaps(t *testing.T, p *browser.Page, link string, board *Board) {
 	const token uint64 = 3773703183663105
 	var before State
 	board.look(func(s *State) { before = *s })
 	show := func(state State) {
 		board.Change(func(s *State) { *s = state })
-		p.Read(`window.stale = true; location.reload()`, new(any)) // the page expects the same hosts in each state
-		p.Until(`!window.stale && document.querySelector("#hosts li")`)
+		p.Visit(link) // the page expects the same hosts in each state
+		p.Sees("#hosts", "n1")
 	}
 	defer show(before)
 	for _, agents := range []int{1, 2, 20} {
