@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -67,12 +68,33 @@ func TestImpossibleCombinationsAreRefused(t *testing.T) {
 		t.Errorf("exit status %d", code)
 	}
 	lines := strings.Split(strings.TrimSuffix(out.String(), "\n"), "\n")
-	if lines[0] != "raftlock-sidecar:" || lines[len(lines)-1] != "raftlock-sidecar --help lists the flags" {
+	if lines[0] != "raftlock-sidecar:" {
 		t.Errorf("%q", lines)
 	}
 	for _, want := range []string{"--insecure-plaintext", "--expect 2", "--log-level", "--log-format"} {
 		if !slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(l, "  ") && strings.Contains(l, want) }) {
 			t.Errorf("%q does not name %s in a line of its own", lines, want)
+		}
+	}
+}
+
+func TestOnlyABadCommandLineIsSentToTheHelp(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(file, []byte("expect: [\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for line, wantHelp := range map[string]bool{
+		"--no-such-flag": true, "--expect many": true, "no-such-command": true, "key show": true,
+		"--config FILE": false, "--key-file FILE": false, "--policy-file FILE": false, "--tenants-file FILE": false,
+		"config check --config FILE": false, "config show --config FILE": false,
+		"config check --tls-cert FILE --tls-key FILE --tls-ca FILE": false,
+	} {
+		var out bytes.Buffer
+		cmd := bare()
+		cmd.SetErr(&out)
+		cmd.SetArgs(strings.Fields(strings.ReplaceAll(line, "FILE", file)))
+		if code := execute(t.Context(), cmd); code != exitUsage || strings.Contains(out.String(), "--help") != wantHelp {
+			t.Errorf("%s: exit status %d, and\n%s", line, code, &out)
 		}
 	}
 }
@@ -98,8 +120,7 @@ func TestExitStatus(t *testing.T) {
 		cmd.SetOut(&out)
 		cmd.SetErr(&out)
 		cmd.SetArgs(c.args)
-		if code := execute(context.Background(), cmd); code != c.want || !strings.Contains(out.String(), c.says) ||
-			strings.Contains(out.String(), "--help lists") != (c.want == 64) {
+		if code := execute(context.Background(), cmd); code != c.want || !strings.Contains(out.String(), c.says) {
 			t.Errorf("%q: %d, %q", c.args, code, out.String())
 		}
 	}

@@ -65,13 +65,16 @@ func asFailure(err error) error {
 // execute runs the command, prints one error per line, and returns the exit status.
 func execute(ctx context.Context, cmd *cobra.Command) int {
 	completion.Strict(cmd)
+	// Only a command line that cannot be parsed needs the help. Later errors say what is wrong with a value or a file.
+	next := "\nraftlock-sidecar --help lists the flags"
+	cmd.PersistentPreRun = func(*cobra.Command, []string) { next = "" }
 	err := cmd.ExecuteContext(ctx)
 	if err == nil {
 		return 0
 	}
-	code, next := exitUsage, "\nraftlock-sidecar --help lists the flags"
+	code := exitUsage
 	if errors.As(err, new(failure)) {
-		code, next = exitFailed, ""
+		code = exitFailed
 	}
 	stderr := cmd.ErrOrStderr()
 	if output.ToJournal(stderr) {
