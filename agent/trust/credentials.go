@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
@@ -107,7 +108,7 @@ func certificateCredential(files []string, cfg Config) (*credential, error) {
 	err = verifyAt(chain, chain[0].NotBefore)
 	if err != nil && verifyAt(chain, time.Now()) != nil && verifyAt(chain, chain[0].NotAfter) != nil {
 		return nil, typed.About("--tls-cert", fmt.Errorf("--tls-cert: other agents would refuse this certificate: %s, checked against %s: %w",
-			cfg.Cert, cfg.CA, err))
+			cfg.Cert, cfg.CA, nameIssuer(err, chain, parsedRoots, "--tls-cert", "--tls-ca")))
 	}
 	c := &credential{
 		protocol: certificateProtocol,
@@ -122,11 +123,35 @@ func certificateCredential(files []string, cfg Config) (*credential, error) {
 			if invalid := firstInvalid(chain, parsedRoots, at); invalid != nil && verify(chain, time.Time{}) == nil {
 				return validityErrorOf("the peer's", chain[0], invalid, at)
 			}
+			err = nameIssuer(err, chain, parsedRoots, "the peer's --tls-cert", "this agent's --tls-ca")
 			return foreignError("the peer's certificate is refused: " + err.Error())
 		},
 	}
 	c.ends = c.lastValid()
 	return c, nil
+}
+
+// nameIssuer adds the CA that is missing, and where it belongs, to the error of a chain that leads to none of the roots.
+// If a CA has the issuer's name but does not fit, the error names it already.
+func nameIssuer(err error, chain, roots []*x509.Certificate, certFile, caFile string) error {
+	if !errors.As(err, new(x509.UnknownAuthorityError)) {
+		return err
+	}
+	last := chain[0]
+	for range chain { // a stranger's CAs may have issued each other
+		issued := func(ca *x509.Certificate) bool { return bytes.Equal(ca.RawSubject, last.RawIssuer) }
+		i := slices.IndexFunc(chain, issued)
+		switch {
+		case slices.ContainsFunc(roots, issued):
+			return err
+		case i < 0:
+			return fmt.Errorf("%w: the issuer %.200q was not found: append an intermediate CA to %s, or a root CA to %s", err, last.Issuer, certFile, caFile)
+		case chain[i] == last:
+			return fmt.Errorf("%w: the issuer %.200q is self-signed, and is not in %s", err, last.Issuer, caFile)
+		}
+		last = chain[i]
+	}
+	return err
 }
 
 // timesAfterRenewals returns times at which a chain may be valid if one of its CAs was renewed after its first
