@@ -57,9 +57,8 @@ const (
 // errNoKey is why an agent without a key neither accepts nor makes connections, unless it allows plaintext.
 const errNoKey = foreignError("this agent has no key, and so works with no other agent: to form a cluster of several, start all with the same --key-file")
 
-// errHungUp is the only ErrForeign that need not be about keys or certificates.
-const errHungUp = foreignError("the peer has closed the connection during the handshake: it may be overloaded " +
-	"or stopping; if its log says that it lacks a key, " + addKey)
+// errHungUp is the only ErrForeign that need not be about keys or certificates: an agent that stops hangs up too.
+const errHungUp = foreignError("the peer has closed the connection during the handshake")
 
 // foreignError is an authentication error with its own text. It matches ErrForeign in errors.Is.
 type foreignError string

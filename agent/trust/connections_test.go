@@ -273,7 +273,7 @@ func TestClosedHandshake(t *testing.T) {
 	for _, end := range []error{io.EOF, syscall.ECONNRESET, syscall.EPIPE} {
 		dial := func(context.Context, string) (net.Conn, error) { return closing{err: end}, nil }
 		_, err := open(t, Config{KeyFile: keyFile(t, 1)}).Dial(t.Context(), "to", dial)
-		if err == nil || strings.Contains(err.Error(), "has no key") || !errors.Is(err, ErrForeign) {
+		if err == nil || strings.Contains(err.Error(), "key") || !errors.Is(err, ErrForeign) {
 			t.Errorf("after %v: %v", end, err)
 		}
 		if _, err := open(t, Config{KeyFile: keyFile(t, 1), Plaintext: true}).Dial(t.Context(), "to", dial); err != nil {
