@@ -16,6 +16,17 @@ import (
 // No part of such a snapshot may be used.
 var ErrSnapshot = errors.New("bad snapshot")
 
+// ErrLater is the ErrSnapshot of a snapshot that is too new for this program, and need not be damaged.
+var ErrLater error = laterError{}
+
+type laterError struct{}
+
+func (laterError) Is(target error) bool { return target == ErrSnapshot }
+
+func (laterError) Error() string {
+	return "this release cannot read the snapshot: a later version of RaftLock wrote it; install the newer release, and keep the data"
+}
+
 // A snapshot consists of a first line that names its format, then records, then the
 // SHA-256 of everything before it. A record consists of the length of its payload (4
 // bytes), its kind (1 byte) and its payload. The records are, in this order: one header,
@@ -325,7 +336,7 @@ func (in *checksumReader) format() (int, error) {
 	case rest[1] == '\r':
 		return 0, fmt.Errorf("%w: it is damaged, because its line ends were converted, as by ssh -t or kubectl exec -t: copy it again in binary form", ErrSnapshot)
 	case '1' <= rest[0] && rest[0] <= '9' && (rest[1] == '\n' || '0' <= rest[1] && rest[1] <= '9'):
-		return 0, fmt.Errorf("%w: a later version of RaftLock wrote it", ErrSnapshot)
+		return 0, ErrLater
 	}
 	return 0, fmt.Errorf("%w: its first line is damaged: %q", ErrSnapshot, line)
 }

@@ -174,9 +174,6 @@ func (d *Daemon) closeStores() {
 
 // advise appends recovery advice to errors about missing or damaged data.
 func (d *Daemon) advise(err error) error {
-	if errors.Is(err, membership.ErrLater) {
-		return err // this error already includes advice
-	}
 	if storage.Failed(err) {
 		return err // a file that the agent cannot read now is not lost
 	}

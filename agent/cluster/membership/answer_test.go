@@ -270,7 +270,7 @@ func TestRecordThatCannotBeUsed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := newMemory()
 			m.data[recordKey] = []byte(text)
-			if _, err := New(m.config()); !errors.Is(err, ErrRecord) || errors.Is(err, ErrLater) != (name == "a later version") {
+			if _, err := New(m.config()); errors.Is(err, ErrRecord) == errors.Is(err, ErrLater) || errors.Is(err, ErrLater) != (name == "a later version") {
 				t.Errorf("%v", err)
 			}
 		})

@@ -19,9 +19,8 @@ var (
 	// ErrRecord means that a file in the data directory is unusable. A retry does not help; an operator
 	// must step in.
 	ErrRecord = errors.New("the data directory cannot be used")
-	// ErrLater is a special case of ErrRecord. The directory is not damaged, but a
-	// later version of this program wrote it.
-	ErrLater = fmt.Errorf("%w: a later version of this program wrote it; start that version again", ErrRecord)
+	// ErrLater means that the directory is not damaged, but too new for this program.
+	ErrLater = errors.New("this release cannot read the data directory: a later version of this program wrote it; install the newer release, and keep the data")
 	// ErrStore is wrapped by the error of a failed save. The state on disk is then unknown, so
 	// Bootstrap stops answering and deciding. Restart the agent.
 	ErrStore = errors.New("bootstrap record cannot be saved")
@@ -130,7 +129,7 @@ type Bootstrap struct {
 }
 
 // New reads the record from disk. It makes no decision yet. It returns an error if the
-// Config is invalid, if the store fails, or if the record cannot be used (ErrRecord).
+// Config is invalid, if the store fails, or if the record cannot be used (ErrRecord, ErrLater).
 func New(cfg Config) (*Bootstrap, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("bootstrap configuration: %w", err)

@@ -12,7 +12,7 @@ import (
 	"github.com/raftlock/raftlock/fsm/command"
 )
 
-// FuzzRecord verifies that decodeRecord either returns an ErrRecord or a record of this
+// FuzzRecord verifies that decodeRecord either returns an ErrRecord, an ErrLater or a record of this
 // server. Such a record must stay the same when it is written and read again.
 func FuzzRecord(f *testing.F) {
 	one := &list{ClusterID: "c", Founder: "a", Members: []peer{{"a", "s", "10.0.0.1:7950"}, {"b", "t", "10.0.0.2:7950"}}}
@@ -32,7 +32,7 @@ func FuzzRecord(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r, err := decodeRecord(data, "s")
 		if err != nil {
-			if !errors.Is(err, ErrRecord) {
+			if !errors.Is(err, ErrRecord) && !errors.Is(err, ErrLater) {
 				t.Errorf("%v is no %v", err, ErrRecord)
 			}
 			return

@@ -97,7 +97,7 @@ func (w *Watch) checkFiles(member bool) (gone []string, fault error) {
 	if err == nil && !member {
 		_, err = w.Dir.Member() // a former member needs its files too
 	}
-	if errors.Is(err, membership.ErrRecord) || errors.Is(err, ErrIncomplete) {
+	if errors.Is(err, membership.ErrRecord) || errors.Is(err, membership.ErrLater) || errors.Is(err, ErrIncomplete) {
 		return nil, fmt.Errorf("%s: %w: see docs/recover.md#data-that-cannot-be-used", w.Dir.path, err)
 	}
 	return nil, nil // other errors, such as a lack of descriptors, say nothing about the next start

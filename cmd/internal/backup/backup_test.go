@@ -68,7 +68,7 @@ func TestSaveIsWholeOrNothing(t *testing.T) {
 		"breaks off":         {existing: "old", replace: true, from: io.MultiReader(bytes.NewReader(good[:50]), failing{broken}), want: broken},
 		"cut":                {from: bytes.NewReader(good[:len(good)-1]), want: ErrDamaged},
 		"something else":     {from: strings.NewReader("hello, I am no backup"), want: ErrDamaged},
-		"of a later version": {from: strings.NewReader("raftlock fsm 9\nand so on"), want: ErrDamaged},
+		"of a later version": {from: strings.NewReader("raftlock fsm 9\nand so on"), want: ErrLater},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

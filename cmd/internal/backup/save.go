@@ -19,6 +19,9 @@ var ErrExists = errors.New("the file exists")
 // ErrDamaged means that the backup is incomplete, corrupt or in an unknown format.
 var ErrDamaged = fsm.ErrSnapshot
 
+// ErrLater is the ErrDamaged of a backup in a later release's format.
+var ErrLater = fsm.ErrLater
+
 // Copy copies a backup and verifies it while copying. It returns the index of the last log entry
 // that the backup includes. After an error, the copy is incomplete.
 func Copy(to io.Writer, from io.Reader) (index uint64, err error) {

@@ -99,6 +99,12 @@ func TestSnapshotSaveFails(t *testing.T) {
 			does: func(_ context.Context, send func([]byte) error) error { return send(good[:30]) },
 			code: 75, want: "nothing was saved, because the agent sent a bad snapshot: ended early",
 		},
+		"a newer agent": {
+			does: func(_ context.Context, send func([]byte) error) error {
+				return send([]byte("raftlock fsm 9\nand so on"))
+			},
+			code: 75, want: "the agent runs a newer release than this command: install that release's raftlock",
+		},
 		"an older agent": {
 			does: func(context.Context, func([]byte) error) error {
 				return status.Error(codes.Unimplemented, "unknown method SaveSnapshot for service raftlock.v1.Admin")
@@ -265,7 +271,7 @@ func TestSnapshotInspectRefuses(t *testing.T) {
 		"damaged":        {damaged, "bad snapshot"},
 		"foreign":        {[]byte("PK\x03\x04 some archive"), "RaftLock did not write it"},
 		"gzipped":        {[]byte("\x1f\x8b\x08\x00"), "if it is compressed, decompress it first"},
-		"of the future":  {[]byte("raftlock fsm 9\nand so on"), "a later version of RaftLock wrote it"},
+		"of the future":  {[]byte("raftlock fsm 9\nand so on"), "a later version of RaftLock wrote it; install the newer release, and keep the data"},
 		"line ends":      {bytes.ReplaceAll(good, []byte("\n"), []byte("\r\n")), "it is damaged, because its line ends were converted"},
 		"only CR":        {bytes.ReplaceAll(good, []byte("\n"), []byte("\r")), "it is damaged, because its line ends were converted"},
 		"no line ends":   {bytes.ReplaceAll(good, []byte("\n"), nil), "its first line is damaged"},
