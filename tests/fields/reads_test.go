@@ -38,6 +38,7 @@ func TestFieldsReachJSON(t *testing.T) {
 	}
 	checkFields(t, see, map[string][]string{
 		"it is for the history, which is read in another way": {"Change.unix_nanos", "WatchResponse.since_unix_nanos"},
+		"it is for people, who have raftlock get":             {"Waiter.under_holder"},
 		"/cluster/info has only the members, the quorum and the findings; raftlock status and the metrics have the rest": {
 			"Node.cpu_delay_nanos", "Node.disk_delay_nanos", "Node.machine", "Node.not_counted", "Node.prefer_leader", "Node.slow",
 			"Node.state_max_bytes", "Node.version", "Node.zone",

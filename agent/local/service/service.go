@@ -230,7 +230,11 @@ func (s *API) get(ctx context.Context, q *api.GetRequest) (*api.GetResponse, err
 	if complaint := command.ValidName(q.Lock); complaint != "" {
 		return nil, refused(api.Reason_REASON_INVALID, complaint)
 	}
-	return s.getBy(ctx, &linkpb.Query{Stale: q.Stale, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: q.Lock, People: q.People, Brief: q.Brief}}})
+	r, err := s.getBy(ctx, &linkpb.Query{Stale: q.Stale, Query: &linkpb.Query_Get{Get: &linkpb.GetLock{Lock: q.Lock, People: q.People, Brief: q.Brief}}})
+	if err == nil && len(r.Lock.Queue) > 0 {
+		markNested(r.Lock, s.a.Name(), s.a.Sessions().RunsUnder)
+	}
+	return r, err
 }
 
 // getBy returns the state of the lock that the query q names.

@@ -733,7 +733,11 @@ type Waiter struct {
 	// The waiter's process id, as in Holder. Without a session, it is the value of "pid" in the request's metadata.
 	Pid int32 `protobuf:"varint,9,opt,name=pid,proto3" json:"pid,omitempty"`
 	// As in Holder.
-	Command       string `protobuf:"bytes,10,opt,name=command,proto3" json:"command,omitempty"`
+	Command string `protobuf:"bytes,10,opt,name=command,proto3" json:"command,omitempty"`
+	// The waiter's process is a descendant of a holder's that keeps it from the lock. If that holder waits
+	// for the waiter's end, they are in a deadlock. Set only in a Get that is not stale, if both have
+	// sessions at the agent that answers, and for the first 64 such waiters.
+	UnderHolder   bool `protobuf:"varint,11,opt,name=under_holder,json=underHolder,proto3" json:"under_holder,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -836,6 +840,13 @@ func (x *Waiter) GetCommand() string {
 		return x.Command
 	}
 	return ""
+}
+
+func (x *Waiter) GetUnderHolder() bool {
+	if x != nil {
+		return x.UnderHolder
+	}
+	return false
 }
 
 type Holder struct {
@@ -2676,7 +2687,7 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x13\n" +
-	"\x11_lease_left_nanos\"\xa4\x02\n" +
+	"\x11_lease_left_nanos\"\xc7\x02\n" +
 	"\x06Waiter\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
@@ -2688,7 +2699,8 @@ const file_api_raftlock_v1_read_proto_rawDesc = "" +
 	"\fwaited_nanos\x18\b \x01(\x04R\vwaitedNanos\x12\x10\n" +
 	"\x03pid\x18\t \x01(\x05R\x03pid\x12\x18\n" +
 	"\acommand\x18\n" +
-	" \x01(\tR\acommand\"\xdd\x03\n" +
+	" \x01(\tR\acommand\x12!\n" +
+	"\funder_holder\x18\v \x01(\bR\vunderHolder\"\xdd\x03\n" +
 	"\x06Holder\x12\x18\n" +
 	"\asession\x18\x01 \x01(\fR\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +

@@ -100,9 +100,14 @@ func (a *acquisition) runFor(cmd *cobra.Command, lock string, pid int) error {
 }
 
 // holdOwner names the owner of one call of raftlock hold. The PID alone would not do: subshells share $$.
+// The first hash tells the process from others with its PID, and is left out if the process cannot be identified.
 func holdOwner(pid int, requestID string) string {
 	host, _ := os.Hostname() // it is only for people
 	sum := sha256.Sum256([]byte(requestID))
+	if identity, ok := runner.Identify(pid); ok {
+		process := sha256.Sum256([]byte(identity))
+		return fmt.Sprintf("pid:%d@%s/%x-%x", pid, host, process[:4], sum[:8])
+	}
 	return fmt.Sprintf("pid:%d@%s/%x", pid, host, sum[:8])
 }
 

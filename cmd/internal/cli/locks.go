@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -99,7 +100,7 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 	}
 	fmt.Fprintf(&b, "waiters:  %d\n", l.Waiters)
 	for i, w := range l.Queue {
-		fmt.Fprintf(&b, "%8d: %s\n", i+1, plain(waiterText(w)))
+		fmt.Fprintf(&b, "%8d: %s\n", i+1, plain(waiterText(w)+nestedText(l, w)))
 	}
 	if queue := console.QueueText(l); queue != "" {
 		fmt.Fprintf(&b, "queue:    %s\n", plain(queue))
@@ -266,6 +267,30 @@ func waiterText(w raftlock.Waiter) string {
 		text += fmt.Sprintf(", expected wait %v", w.ExpectedWait.Round(time.Second))
 	}
 	return text
+}
+
+// nestedText says that a waiter belongs to the work of a holder that is in its way, if that is known.
+func nestedText(l raftlock.LockInfo, w raftlock.Waiter) string {
+	const ifSo = ": a deadlock if the holder waits for it"
+	if w.UnderHolder {
+		return ", runs under the holder" + ifSo
+	}
+	// A waiter does not tell whether it wants a permit, so one that could get another holder's is left out.
+	mayGetIt := l.Shared && w.Shared || l.Permit != nil && len(l.HeldBy) > 1
+	if !mayGetIt && slices.ContainsFunc(l.HeldBy, func(h raftlock.Holder) bool {
+		return h.Process != "gone" && h.User == w.User && holdOfSameProcess(h.Owner, w.Owner)
+	}) {
+		return ", runs under the holder (raftlock hold for the same process)" + ifSo
+	}
+	return ""
+}
+
+// holdOwnerForm matches the owner of a raftlock hold. Its group identifies the process: see holdOwner.
+var holdOwnerForm = regexp.MustCompile(`^(pid:\d+@[^/]*/[0-9a-f]{8})-[0-9a-f]{16}$`)
+
+func holdOfSameProcess(owner, other string) bool {
+	a, b := holdOwnerForm.FindStringSubmatch(owner), holdOwnerForm.FindStringSubmatch(other)
+	return a != nil && b != nil && a[1] == b[1]
 }
 
 // commandText returns the name of a holder's or waiter's command in parentheses, if it is known.

@@ -51,3 +51,23 @@ func TestHolderIsNotSaidToWaitForItsOwnLock(t *testing.T) {
 		}
 	}
 }
+
+func TestAHoldOfTheHoldersProcessIsNamed(t *testing.T) {
+	const holder, again = "pid:7@web/aaaaaaaa-1111111111111111", "pid:7@web/aaaaaaaa-2222222222222222"
+	for name, c := range map[string]struct {
+		waiter       raftlock.Waiter
+		shared, want bool
+	}{
+		"the same process":             {raftlock.Waiter{Owner: again}, false, true},
+		"a writer behind its own read": {raftlock.Waiter{Owner: again}, true, true},
+		"both shared":                  {raftlock.Waiter{Owner: again, Shared: true}, true, false},
+		"another process with its pid": {raftlock.Waiter{Owner: "pid:7@web/bbbbbbbb-2222222222222222"}, false, false},
+		"an unidentified process":      {raftlock.Waiter{Owner: "pid:7@web/2222222222222222"}, false, false},
+		"another user":                 {raftlock.Waiter{Owner: again, User: "uid:5@web"}, false, false},
+	} {
+		l := raftlock.LockInfo{Held: true, Shared: c.shared, HeldBy: []raftlock.Holder{{Owner: holder}}}
+		if got := nestedText(l, c.waiter); strings.Contains(got, "runs under the holder") != c.want {
+			t.Errorf("%s: got %q", name, got)
+		}
+	}
+}

@@ -5,6 +5,7 @@ package runner
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"strconv"
 	"sync"
@@ -46,6 +47,15 @@ func OpenProcess(id int) (*Process, error) {
 		return nil, err
 	}
 	return &Process{file: os.NewFile(uintptr(fd), "process")}, nil
+}
+
+// Identify returns what tells the process with this PID from those that have it on another host, in another
+// PID namespace or at another time. It returns false if /proc does not show that.
+func Identify(pid int) (identity string, ok bool) {
+	boot, bootErr := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	namespace, namespaceErr := os.Readlink("/proc/self/ns/pid")
+	d, ok := readStat(strconv.Itoa(pid))
+	return fmt.Sprintf("%s %s %d", boot, namespace, d.started), ok && bootErr == nil && namespaceErr == nil && procIsOurs()
 }
 
 // While returns a context that ends when the process has ended. The returned function closes the

@@ -22,6 +22,7 @@ NOT_CONVERTED = {
     "WatchResponse.since_unix_nanos": FOR_HISTORY,
     "Change.unix_nanos": FOR_HISTORY,
     "Holder.permits": "it is for operators, who have raftlock get",
+    "Waiter.under_holder": "it is for operators, who have raftlock get",
     "StatusResponse.state_bytes": FOR_OPERATORS,
     "StatusResponse.state_max_bytes": FOR_OPERATORS,
     "StatusResponse.tenants": FOR_OPERATORS,

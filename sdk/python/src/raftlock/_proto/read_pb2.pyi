@@ -456,7 +456,7 @@ class Totals(_message.Message):
     def __init__(self, locks: _Optional[int] = ..., waits: _Optional[int] = ..., plain: _Optional[int] = ..., kept: _Optional[int] = ...) -> None: ...
 
 class Waiter(_message.Message):
-    __slots__ = ["agent", "command", "expected_wait_nanos", "mode", "owner", "pid", "priority", "session", "user", "waited_nanos"]
+    __slots__ = ["agent", "command", "expected_wait_nanos", "mode", "owner", "pid", "priority", "session", "under_holder", "user", "waited_nanos"]
     AGENT_FIELD_NUMBER: _ClassVar[int]
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     EXPECTED_WAIT_NANOS_FIELD_NUMBER: _ClassVar[int]
@@ -465,6 +465,7 @@ class Waiter(_message.Message):
     PID_FIELD_NUMBER: _ClassVar[int]
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
+    UNDER_HOLDER_FIELD_NUMBER: _ClassVar[int]
     USER_FIELD_NUMBER: _ClassVar[int]
     WAITED_NANOS_FIELD_NUMBER: _ClassVar[int]
     agent: str
@@ -475,9 +476,10 @@ class Waiter(_message.Message):
     pid: int
     priority: int
     session: bytes
+    under_holder: bool
     user: str
     waited_nanos: int
-    def __init__(self, session: _Optional[bytes] = ..., owner: _Optional[str] = ..., agent: _Optional[str] = ..., priority: _Optional[int] = ..., mode: _Optional[_Union[_session_pb2.Mode, str]] = ..., expected_wait_nanos: _Optional[int] = ..., user: _Optional[str] = ..., waited_nanos: _Optional[int] = ..., pid: _Optional[int] = ..., command: _Optional[str] = ...) -> None: ...
+    def __init__(self, session: _Optional[bytes] = ..., owner: _Optional[str] = ..., agent: _Optional[str] = ..., priority: _Optional[int] = ..., mode: _Optional[_Union[_session_pb2.Mode, str]] = ..., expected_wait_nanos: _Optional[int] = ..., user: _Optional[str] = ..., waited_nanos: _Optional[int] = ..., pid: _Optional[int] = ..., command: _Optional[str] = ..., under_holder: bool = ...) -> None: ...
 
 class WatchRequest(_message.Message):
     __slots__ = ["after", "history", "pattern", "prefix"]
