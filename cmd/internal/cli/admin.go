@@ -304,7 +304,7 @@ func (a *admin) explain(err error) error {
 			return &exitError{code: code, err: err} // the agent's message already includes advice
 		case codes.Unimplemented:
 			next = "this host's agent is older than this command: upgrade the agent, or restart it if it was upgraded"
-			if strings.Contains(err.Error(), "unknown service") {
+			if errortext.IsOtherSocket(err) {
 				next = a.socket + " is not the admin socket: pass the agent's --admin-socket"
 			}
 		case codes.Unavailable:
