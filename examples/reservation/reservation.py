@@ -72,7 +72,7 @@ def guest_comes(guest: str, path: str, without_lock: bool) -> None:
                     if without_lock
                     else client.try_lock(f"{PREFIX}{place}", metadata={"guest": guest}, timeout=PATIENCE)
                 )
-            except raftlock.HeldError:
+            except raftlock.BusyError:
                 continue  # another guest holds this table's lock; try the next table
             with held as lock:
                 token = lock.token if lock else None

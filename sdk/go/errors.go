@@ -31,8 +31,8 @@ var (
 // These are the errors with which a call can fail; compare with errors.Is. If there is an
 // *Error in the chain, its field Applied tells whether the request may have been applied.
 var (
-	// ErrHeld: somebody holds the lock, and the call (TryLock or Client.Acquire) did not
-	// wait for it, or not long enough. Safe to retry.
+	// ErrHeld: the agent refused with the reason HELD. Test for ErrBusy instead, which matches all
+	// these errors, and also a wait that has ended in the lock's queue.
 	ErrHeld = errors.New("lock is held")
 	// ErrNotHeld: the caller does not hold this lock, or no longer.
 	ErrNotHeld = errors.New("not held")
@@ -65,8 +65,8 @@ var (
 	// ErrSuperseded: the session has been resumed elsewhere, or this process has joined
 	// it again. It can no longer be used here.
 	ErrSuperseded = errors.New("superseded")
-	// ErrCancelled: the call was cancelled before it was answered, usually because its
-	// context ended.
+	// ErrCancelled: the call was cancelled or timed out before it was answered. After a timeout, the error
+	// also matches context.DeadlineExceeded, and its text says "timed out".
 	ErrCancelled = errors.New("cancelled")
 	// ErrReleased: the handle was unlocked earlier.
 	ErrReleased = errors.New("released")
@@ -165,6 +165,9 @@ type Error struct {
 // been applied and the SDK does not roll it back.
 func (e *Error) Error() string {
 	text, detail := sentinel(e.Reason).Error(), e.Detail
+	if e.Reason == raftlockv1.Reason_REASON_CANCELLED {
+		text = errortext.EndedAs(ErrCancelled, e.cause)
+	}
 	if e.Applied == AppliedUnknown && e.withoutApplied != "" {
 		detail = e.withoutApplied // the agent knows only of the last attempt
 	}
@@ -186,7 +189,7 @@ func (e *Error) Error() string {
 	return text
 }
 
-// Unwrap lets errors.Is find the reason's error (ErrHeld, for example), the cause, ErrBusy or
+// Unwrap lets errors.Is find the reason's error (ErrDenied, for example), the cause, ErrBusy or
 // ErrUnavailable, and ErrDrained.
 func (e *Error) Unwrap() []error {
 	all := []error{sentinel(e.Reason)}
@@ -300,7 +303,7 @@ func FromStatus(err error) error {
 // Its reason is NO_LEADER or NO_QUORUM if the agent last reported that (reach), else CANCELLED.
 func cancelledError(reach raftlockv1.Reason, applied Applied, cause error) *Error {
 	if reach == raftlockv1.Reason_REASON_NO_LEADER || reach == raftlockv1.Reason_REASON_NO_QUORUM {
-		return &Error{Reason: reach, Applied: applied, cause: fmt.Errorf("%w: %w", ErrCancelled, cause)}
+		return &Error{Reason: reach, Applied: applied, cause: errortext.Ended(ErrCancelled, cause)}
 	}
 	return &Error{Reason: raftlockv1.Reason_REASON_CANCELLED, Applied: applied, cause: cause}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -43,7 +44,7 @@ func TestErrorTellsCauseAndEffect(t *testing.T) {
 	if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, ErrCancelled) {
 		t.Errorf("%v hides what it is", err)
 	}
-	if want := "cancelled: set TTL: context deadline exceeded (applied: unknown)"; err.Error() != want {
+	if want := "timed out: set TTL: context deadline exceeded (applied: unknown)"; err.Error() != want {
 		t.Errorf("%q, want %q", err, want)
 	}
 	told, _ := status.New(codes.Unavailable, "no quorum; bring voters back").WithDetails(
@@ -121,5 +122,19 @@ func TestAnErrorIsAtMostOneOfBusyUnavailableAndLost(t *testing.T) {
 	}
 	if !errors.Is(queued, ErrNoLeader) {
 		t.Errorf("%q hides its cause", queued)
+	}
+}
+
+func TestATimeoutIsNotCalledCancelled(t *testing.T) {
+	for cause, want := range map[error]string{context.DeadlineExceeded: "timed out: ", context.Canceled: "cancelled: "} {
+		for _, err := range []error{
+			cancelledError(raftlockv1.Reason_REASON_OK, AppliedNo, cause),
+			cancelledError(raftlockv1.Reason_REASON_NO_LEADER, AppliedNo, cause),
+			FromStatus(status.FromContextError(cause).Err()),
+		} {
+			if !strings.Contains(err.Error(), want+cause.Error()) || !errors.Is(err, ErrCancelled) || !errors.Is(err, cause) {
+				t.Errorf("after %v: %v", cause, err)
+			}
+		}
 	}
 }

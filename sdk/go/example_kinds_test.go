@@ -46,7 +46,7 @@ func ExampleSession_RLock() {
 
 	_, err = session.TryLock(ctx, "config") // a writer
 	fmt.Println("both read:", reader.Valid() && another.Valid())
-	fmt.Println("the writer has to wait:", errors.Is(err, raftlock.ErrHeld))
+	fmt.Println("the writer has to wait:", errors.Is(err, raftlock.ErrBusy))
 	// Output:
 	// both read: true
 	// the writer has to wait: true
@@ -60,7 +60,7 @@ func ExampleWithPermits() {
 
 	for range 3 {
 		card, err := session.TryLock(ctx, "graphics-card", raftlock.WithPermits(2))
-		if errors.Is(err, raftlock.ErrHeld) {
+		if errors.Is(err, raftlock.ErrBusy) {
 			fmt.Println("all cards are in use")
 			return
 		}
@@ -84,7 +84,7 @@ func ExampleWithHoldAtLeast() {
 	defer session.Close(ctx)
 
 	lock, err := session.TryLock(ctx, "midnight-report", raftlock.WithHoldAtLeast(5*time.Minute))
-	if errors.Is(err, raftlock.ErrHeld) {
+	if errors.Is(err, raftlock.ErrBusy) {
 		return // another host runs the job, or has run it
 	}
 	if err != nil {
@@ -166,7 +166,7 @@ func ExampleLock_Upgrade() {
 		log.Fatal(err)
 	}
 	err = lock.Upgrade(ctx)
-	if errors.Is(err, raftlock.ErrHeld) {
+	if errors.Is(err, raftlock.ErrBusy) {
 		if err = lock.Unlock(ctx); err == nil {
 			lock, err = session.Lock(ctx, "catalogue") // somebody else may write first, so read again
 		}

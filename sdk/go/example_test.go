@@ -87,7 +87,7 @@ func ExampleClient_Lock() {
 	}
 }
 
-// TryLock does not wait. If somebody else holds the lock, it returns ErrHeld at once.
+// TryLock does not wait. If somebody else holds the lock, it returns ErrBusy at once.
 func ExampleSession_TryLock() {
 	ctx := context.Background()
 	session, err := raftlock.NewSession(ctx, raftlock.WithTTL(5*time.Second))
@@ -97,7 +97,7 @@ func ExampleSession_TryLock() {
 	defer session.Close(ctx)
 
 	lock, err := session.TryLock(ctx, "resize-disk")
-	if errors.Is(err, raftlock.ErrHeld) {
+	if errors.Is(err, raftlock.ErrBusy) {
 		fmt.Println("somebody else is at it")
 		return
 	}

@@ -50,7 +50,7 @@ func WithPermits(n int) LockOption {
 //
 // Suppose that cron starts the same job on fifty hosts in the same minute, and the job takes a
 // second. With TryLock and a minimum time of five minutes, one host runs the job, and the others
-// get ErrHeld, although the first host has finished long ago.
+// get ErrBusy, although the first host has finished long ago.
 //
 // A try that waits out an outage could come after those five minutes, and run the job again. So TryLock and
 // TryDo give up after half of d, but not before 5 s, with context.DeadlineExceeded. A later deadline does not extend that.

@@ -227,7 +227,7 @@ func TestLockContextEndsInTheQueue(t *testing.T) {
 			t.Errorf("%v after %v", err, time.Since(start))
 		}
 		// The SDK undoes the request, so the caller need not find out whether it was applied.
-		if want := `lock "a": cancelled: somebody else holds it: context deadline exceeded`; err.Error() != want {
+		if want := `lock "a": timed out: somebody else holds it: context deadline exceeded`; err.Error() != want {
 			t.Errorf("%q, want %q", err, want)
 		}
 		synctest.Wait()

@@ -25,6 +25,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/errortext"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/internal/managed"
 )
@@ -130,7 +131,7 @@ func (e *Election) Campaign(ctx context.Context, value string) error {
 		select {
 		case <-time.After(campaignEvery):
 		case <-ctx.Done():
-			return fmt.Errorf("%w: %w: %w", err, raftlock.ErrCancelled, ctx.Err())
+			return fmt.Errorf("%w: %w", err, errortext.Ended(raftlock.ErrCancelled, ctx.Err()))
 		}
 	}
 }
@@ -205,12 +206,12 @@ func (e *Election) Resign(ctx context.Context) error {
 			return nil
 		}
 		if err := w.Wait(ctx); err != nil {
-			return fmt.Errorf("election %q: resign: the work still runs: %w: %w", e.name, raftlock.ErrCancelled, err)
+			return fmt.Errorf("election %q: resign: the work still runs: %w", e.name, errortext.Ended(raftlock.ErrCancelled, err))
 		}
 		defer e.group().Lines.Flush() // the end of the grace is logged, and the program may exit next
 		if w.KeepsLock() {
-			return fmt.Errorf("election %q: resign: the work still runs after the grace of %v, and keeps the lock until it returns: %w: %w",
-				e.name, e.group().Grace, raftlock.ErrCancelled, context.DeadlineExceeded)
+			return fmt.Errorf("election %q: resign: the work still runs after the grace of %v, and keeps the lock until it returns: %w",
+				e.name, e.group().Grace, errortext.Ended(raftlock.ErrCancelled, context.DeadlineExceeded))
 		}
 	}
 	if err := l.Unlock(ctx); !errors.Is(err, raftlock.ErrLost) {

@@ -262,6 +262,18 @@ def refusal(details: bytes) -> RpcError:
     return RpcError(grpc.StatusCode.ABORTED.value[0], "because", base64.b64encode(details).decode())
 
 
+def test_a_timeout_at_the_agent_is_not_called_cancelled() -> None:
+    status = status_pb2.Status()
+    status.details.add().Pack(error_details_pb2.ErrorInfo(reason="CANCELLED", domain="raftlock"))
+    details = base64.b64encode(status.SerializeToString()).decode()
+    late = call_error(
+        RpcError(grpc.StatusCode.DEADLINE_EXCEEDED.value[0], "slow", details), "get", "path", ""
+    )
+    assert str(late).startswith("timed out: get: slow")
+    assert isinstance(late, raftlock.CancelledError)
+    assert isinstance(late, raftlock.UnavailableError)
+
+
 def test_the_refusal_of_a_repeat_does_not_say_that_nothing_was_applied() -> None:
     status, parts = status_pb2.Status(), {"problem": "no leader", "advice": "try again"}
     status.details.add().Pack(error_details_pb2.ErrorInfo(reason="HELD", domain="raftlock", metadata=parts))

@@ -9,7 +9,7 @@
 Most programs need only these:
 
 - `Client` takes locks and renews them. Keep one for the life of the process.
-- `Client.lock` waits for a lock, and `Client.try_lock` raises `HeldError` if it is taken.
+- `Client.lock` waits for a lock, and `Client.try_lock` raises `BusyError` if it is taken.
 - Both return a `Lock`. Its `token` is the fencing token, and raises `LostError` if the lock is lost.
 - `AsyncClient` is the same for asyncio: `async with client.lock("nightly-report") as held`.
 

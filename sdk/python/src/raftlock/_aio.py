@@ -95,7 +95,7 @@ class AsyncClient:
         hold_at_most: float | timedelta | None = None,
         reentrant: bool = False,
     ) -> Acquiring[AsyncLock]:
-        """Take the lock if it is free, else raise HeldError. Await it or use `async with`."""
+        """Take the lock if it is free, else raise BusyError. Await it or use `async with`."""
         terms = make_terms(shared, permits, hold_at_least, hold_at_most)
         timeout = try_limit(timeout, hold_at_least)
         return Acquiring(

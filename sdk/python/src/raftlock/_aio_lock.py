@@ -117,7 +117,7 @@ class AsyncLock(BaseHandle):
         await take_steps(self._converting(True, timeout))
 
     async def upgrade(self, *, timeout: float | timedelta | None = GRACE) -> None:
-        """Make a shared lock exclusive, or raise HeldError at once. See Lock.upgrade."""
+        """Make a shared lock exclusive, or raise BusyError at once. See Lock.upgrade."""
         await take_steps(self._converting(False, timeout))
 
     async def describe(self, metadata: dict[str, str], *, timeout: float | timedelta | None = GRACE) -> None:

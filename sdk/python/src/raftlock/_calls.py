@@ -98,7 +98,7 @@ class Calls:
         timeout: how long to wait for an agent and a leader, beyond `wait`. Without a wait,
         hold_at_least limits it as in try_lock.
 
-        Raises HeldError if another acquire holds the lock, RevokedError, WaitTimeout, and the other
+        Raises BusyError if another acquire holds the lock, RevokedError, WaitTimeout, and the other
         errors of lock. If `applied` is "unknown", the lock may be held until its TTL ends. To find out,
         pass a request_id and repeat the call.
         """

@@ -407,7 +407,7 @@ class Lock(BaseHandle):
     def upgrade(self, *, timeout: float | timedelta | None = GRACE) -> None:
         """Make a shared lock exclusive, if nobody else shares it.
 
-        If somebody does, this raises HeldError at once. It never waits, because two upgrading holders would
+        If somebody does, this raises BusyError at once. It never waits, because two upgrading holders would
         deadlock. The lock gets a new token, so read `token` again. Other errors are those of downgrade.
         """
         self._take_steps(self._converting(False, timeout))

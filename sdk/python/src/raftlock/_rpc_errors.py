@@ -80,8 +80,10 @@ def call_error(err: RpcError, doing: str, path: str, obstacle: str, repeated: bo
         if repeated and "problem" in info.metadata:  # its "applied: no" is true only of the last attempt
             text = "; ".join(filter(None, [info.metadata["problem"], info.metadata.get("advice")]))
         refusal = error_for_name(info.reason, f"{doing}: {text}", applied=applied, drained=drained)
-        late = info.reason == "CANCELLED" and err.status == DEADLINE_EXCEEDED
-        return also(UnavailableError, refusal) if late else refusal
+        if info.reason == "CANCELLED" and err.status == DEADLINE_EXCEEDED:
+            refusal.text = "timed out"
+            return also(UnavailableError, refusal)
+        return refusal
     if err.status == DEADLINE_EXCEEDED:  # this attempt has connected, unlike the one that met the obstacle
         return timed_out(f"{doing}: no answer from the agent at {path}")
     if obstacle:
