@@ -31,3 +31,12 @@ func commandOf(req *request, sess *session) string {
 	}
 	return CommandOf(valueOf(req.metadata(), "command"), program)
 }
+
+// pidOf returns the process id that reads show for a hold or a wait: that of the process that opened its session or,
+// if that one has exited, of the oldest one that joined it. It returns 0 if there is none, and for "raftlock run --anonymous".
+func pidOf(req *request, sess *session) int32 {
+	if sess == nil || len(sess.processes) == 0 || valueOf(req.metadata(), "anonymous") == "true" {
+		return 0
+	}
+	return sess.processes[0].PID
+}

@@ -39,6 +39,9 @@ type LockInfo struct {
 	// Command is the program of Holder, and Commands has that of each in HeldBy; see CommandOf.
 	Command  string
 	Commands []string
+	// PID and PIDs are their process ids, or 0; see pidOf.
+	PID  int32
+	PIDs []int32
 	// Seq is the sequence number of the hold's acquire.
 	Seq   uint64
 	Plain bool
@@ -89,7 +92,8 @@ func (v *View) describe(l lock) LockInfo {
 	if l.shares > 1 {
 		for hold := range v.holds(l) {
 			i.HeldBy = append(i.HeldBy, v.holder(hold))
-			i.Commands = append(i.Commands, commandOf(hold, v.session(hold.session)))
+			sess := v.session(hold.session)
+			i.Commands, i.PIDs = append(i.Commands, commandOf(hold, sess)), append(i.PIDs, pidOf(hold, sess))
 		}
 	}
 	return i
@@ -101,7 +105,7 @@ func (v *View) describeHold(l lock, hold *request) LockInfo {
 		Revoked: hold.revoked, Waiters: uint64(l.waiters), Metadata: pairsTo(hold.metadata()),
 	}
 	sess := v.session(hold.session)
-	i.Command = commandOf(hold, sess)
+	i.Command, i.PID = commandOf(hold, sess), pidOf(hold, sess)
 	if sess != nil {
 		i.Plain, i.Identity, i.TTLNanos = sess.plain != nil, sess.identity, sess.ttl
 	}
@@ -115,8 +119,9 @@ type Wait struct {
 	Priority int32
 	// Arrival numbers the waits of all locks in the order in which they began.
 	Arrival uint64
-	// Command is the waiter's program; see CommandOf.
+	// Command and PID are the waiter's program and process; see CommandOf and pidOf.
 	Command string
+	PID     int32
 
 	metadata []pair
 }
@@ -140,8 +145,9 @@ func (v *View) Queue(name string, limit int) (waits []Wait) {
 		if req.lock != name || len(waits) == limit {
 			return false
 		}
+		sess := v.session(req.session)
 		waits = append(waits, Wait{
-			By: v.holder(req), Priority: req.priority, Arrival: req.order, Command: commandOf(req, v.session(req.session)), metadata: req.metadata(),
+			By: v.holder(req), Priority: req.priority, Arrival: req.order, Command: commandOf(req, sess), PID: pidOf(req, sess), metadata: req.metadata(),
 		})
 		return true
 	})
@@ -165,15 +171,6 @@ func (v *View) WaitsFor(id []byte) (lock, owner string) {
 		return lock == ""
 	})
 	return lock, v.holderOf(lock).GetOwner()
-}
-
-// FirstHoldHas reports whether the metadata of a session's oldest hold has this key and value.
-func (v *View) FirstHoldHas(id ID, key, value string) (has bool) {
-	v.requestsOf(id, 0, func(req *request) bool {
-		has = req.state == stateHolding && slices.Contains(req.metadata(), pair{key, value})
-		return req.state != stateHolding
-	})
-	return has
 }
 
 // Session describes one session.

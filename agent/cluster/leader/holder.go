@@ -3,7 +3,6 @@ package leader
 import (
 	"bytes"
 
-	"github.com/raftlock/raftlock/agent/cluster/query"
 	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -22,8 +21,7 @@ func (l *Leader) nameHolder(c *command.Command, f *linkpb.Proposed, t *traced) {
 	}
 	f.HeldBy = refusedBy
 	l.replica.Inspect(func(s *fsm.State) {
-		view := s.Peek()
-		info, held := view.GetOne(lock, 0, "")
+		info, held := s.Peek().GetOne(lock, 0, "")
 		// The lock may have been passed on within the same log entry, even to this request.
 		switch {
 		case !held:
@@ -33,7 +31,7 @@ func (l *Leader) nameHolder(c *command.Command, f *linkpb.Proposed, t *traced) {
 			if refusedBy == nil {
 				f.HeldBy = info.Holder
 			}
-			f.HolderPid, f.HolderCommand = query.HolderPID(info, view), info.Command
+			f.HolderPid, f.HolderCommand = info.PID, info.Command
 		}
 	})
 }

@@ -158,3 +158,26 @@ func TestAcquireDoesNotPassWithoutItsProgram(t *testing.T) {
 		}
 	})
 }
+
+// A worker that waits for many locks is still named by its process, unless a hold asks for anonymity.
+func TestHolderHasItsPID(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		a, id := v.host("a"), idOf("worker")
+		opening := a.opening(id)
+		opening.GetOpen().Process = &command.Process{Id: 1, Pid: 812}
+		worker, other := &session{id: id, attachment: a.ok(opening).Attachment, seq: 1}, a.open(idOf("other"))
+		for i := range 100 {
+			a.ok(other.acquire(fmt.Sprint("busy/", i)))
+			a.ok(worker.acquire(fmt.Sprint("busy/", i)))
+		}
+		a.ok(worker.acquire("own/named"))
+		hidden := worker.acquire("own/hidden")
+		command.AcquireOf(hidden).Metadata = []*command.Pair{{Key: "anonymous", Value: "true"}}
+		a.ok(hidden)
+		for lock, want := range map[string]int32{"own/named": 812, "own/hidden": 0} {
+			if l := a.ask(get(lock)).Locks[0]; l.Pid != want || l.HeldBy[0].Pid != want {
+				t.Errorf("got %v, want the pid %d", l, want)
+			}
+		}
+	})
+}

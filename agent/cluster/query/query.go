@@ -55,7 +55,7 @@ func From(view *fsm.View, q *linkpb.Query) *linkpb.QueryAnswer {
 		} else if i, ok := view.Get(q.Get.Lock); ok {
 			l := lockInfo(i, view)
 			if q.Get.People {
-				addPeople(l, view, peopleMax)
+				addPeople(l, i, view, peopleMax)
 			}
 			a.Locks = append(a.Locks, l)
 		}
@@ -64,7 +64,7 @@ func From(view *fsm.View, q *linkpb.Query) *linkpb.QueryAnswer {
 		for _, i := range page {
 			l := lockInfo(i, view)
 			if q.List.People {
-				addPeople(l, view, peopleInListMax)
+				addPeople(l, i, view, peopleInListMax)
 			}
 			a.Locks = append(a.Locks, l)
 		}
@@ -115,7 +115,7 @@ func lockInfo(i fsm.LockInfo, view *fsm.View) *linkpb.LockInfo {
 	l := &linkpb.LockInfo{
 		Lock: i.Lock, Holder: i.Holder, Revoked: i.Revoked, Waiters: i.Waiters,
 		Metadata: i.Metadata, TtlNanos: i.TTLNanos, Identity: i.Identity, Holders: i.Holders,
-		Permits: view.Permits(i.Lock, i.Holder), Pid: HolderPID(i, view), Command: i.Command,
+		Permits: view.Permits(i.Lock, i.Holder), Pid: i.PID, Command: i.Command,
 	}
 	if l.Identity == "" { // the lock is only kept
 		l.Identity = view.User(i.Holder)
@@ -139,57 +139,32 @@ const (
 
 // addPeople adds a lock's holders and waiters, up to limit of each, and the lock that each holder
 // is itself waiting for.
-func addPeople(l *linkpb.LockInfo, view *fsm.View, limit int) {
+func addPeople(l *linkpb.LockInfo, i fsm.LockInfo, view *fsm.View, limit int) {
+	for k, h := range l.HeldBy {
+		h.Pid = i.PIDs[k]
+	}
 	if len(l.HeldBy) == 0 {
-		l.HeldBy = []*linkpb.LockHolder{{Holder: l.Holder, Identity: l.Identity, Permits: l.Permits, Command: l.Command}}
+		l.HeldBy = []*linkpb.LockHolder{{Holder: l.Holder, Identity: l.Identity, Permits: l.Permits, Pid: l.Pid, Command: l.Command}}
 	}
 	l.HeldBy = l.HeldBy[:min(limit, len(l.HeldBy))]
 	for _, h := range l.HeldBy {
 		h.WaitsFor, h.WaitsForOwner = view.WaitsFor(h.Holder.Session)
-		h.Pid = pidOf(h.Holder.Session, view)
 	}
 	for _, w := range view.Queue(l.Lock, limit) {
 		l.Queue = append(l.Queue, &linkpb.LockWaiter{
-			Waiter: w.By, Priority: w.Priority, Identity: view.User(w.By), Arrival: w.Arrival, Pid: waiterPID(w, view), Command: w.Command,
+			Waiter: w.By, Priority: w.Priority, Identity: view.User(w.By), Arrival: w.Arrival, Pid: waiterPID(w), Command: w.Command,
 		})
 	}
 }
 
-// waiterPID is pidOf for a waiter. One without a session can give its id in the metadata, as "raftlock hold" does.
-func waiterPID(w fsm.Wait, view *fsm.View) int32 {
-	if w.Metadata("anonymous") == "true" {
-		return 0
-	}
-	if w.By.Agent != "" {
-		return pidOf(w.By.Session, view)
+// waiterPID returns a waiter's process id. One without a session can give it in the metadata, as "raftlock hold" does.
+func waiterPID(w fsm.Wait) int32 {
+	if w.By.Agent != "" || w.Metadata("anonymous") == "true" {
+		return w.PID
 	}
 	pid, err := strconv.ParseUint(w.Metadata("pid"), 10, 31)
 	if err != nil {
 		return 0
 	}
 	return int32(pid)
-}
-
-// HolderPID returns the process id that a read shows for a lock's holder. It is cheap enough for each
-// acquire and each lock of a list, so it returns 0 if it would have to search many waits of the holder's session.
-func HolderPID(info fsm.LockInfo, view *fsm.View) int32 {
-	const waitsMax = 64
-	if id := info.Holder.GetSession(); len(id) == len(fsm.ID{}) && !info.Plain {
-		if s, _ := view.Session(fsm.ID(id)); s.Waits <= waitsMax {
-			return pidOf(id, view)
-		}
-	}
-	return 0
-}
-
-// pidOf returns the id of the process that opened a session or, if that one has exited, of the oldest
-// one that joined it. It returns 0 if there is none, and for "raftlock run --anonymous".
-func pidOf(session []byte, view *fsm.View) int32 {
-	if len(session) != len(fsm.ID{}) || view.FirstHoldHas(fsm.ID(session), "anonymous", "true") {
-		return 0
-	}
-	if s, _ := view.Session(fsm.ID(session)); len(s.Processes) > 0 {
-		return s.Processes[0].PID
-	}
-	return 0
 }

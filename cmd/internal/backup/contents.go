@@ -75,7 +75,7 @@ func lockInfo(l fsm.LockInfo, view *fsm.View) raftlock.LockInfo {
 	out := raftlock.LockInfo{
 		Name: l.Lock, Held: true, Token: l.Holder.Token, Owner: l.Holder.Owner, Agent: l.Holder.Agent, User: view.User(l.Holder),
 		Waiters: l.Waiters, Revoked: l.Revoked, TTL: time.Duration(l.TTLNanos), Metadata: map[string]string{},
-		Shared: l.Holder.Mode == command.Mode_MODE_SHARED, Permit: permitOf(l.Holder), Command: l.Command,
+		Shared: l.Holder.Mode == command.Mode_MODE_SHARED, Permit: permitOf(l.Holder), PID: int(l.PID), Command: l.Command,
 	}
 	if l.Holders > 1 {
 		out.Holders = l.Holders
