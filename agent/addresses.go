@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"net/netip"
 
 	"github.com/raftlock/raftlock/internal/finding"
@@ -42,16 +43,11 @@ func (a *Agent) whyApart(host finding.List) *finding.Finding {
 	return cause
 }
 
-// whyIsolated returns the finding for a member of a cluster that sees no other agent. cause is that of whyApart.
-func (a *Agent) whyIsolated(cause *finding.Finding, host finding.List) *finding.Finding {
-	failed := finding.JoinFailed.From(host)
-	if targets := a.cfg.Bootstrap.ForeignTargets; cause == nil && targets != nil {
-		if refusing, _ := targets(); len(refusing) > 0 { // they answer, so the network works
-			cause = failed
-		}
+// whyAlone returns what is known about why this agent sees no other, or nil.
+func (a *Agent) whyAlone(host finding.List) *finding.Finding {
+	cause := cmp.Or(a.whyApart(host), finding.JoinFailed.From(host))
+	if finding.IsGuess(cause) && a.justStarted() {
+		return finding.JoinFailed.Worded(cause.Text)
 	}
-	if cause != nil {
-		return finding.Because(finding.IsolatedBecause.New(nil), cause)
-	}
-	return finding.Because(finding.Isolated.New(nil), failed)
+	return cause
 }

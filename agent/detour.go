@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/raftlock/raftlock/agent/local/route"
@@ -28,7 +27,7 @@ func (a *Agent) detourOutlook() *finding.Finding {
 			relay = m.Name
 		}
 	}
-	name := cmp.Or(a.nameOf(leader.ServerID), leader.ServerID)
+	name := finding.Called(a.nameOf(leader.ServerID), leader.ServerID)
 	if a.router.DirectPathFails() {
 		return finding.OnDetour.New(finding.Values{"leader": name, "relay": relay, "address": leader.Address})
 	}
@@ -61,7 +60,7 @@ func (a *Agent) brokenPathOfMember() *finding.Finding {
 	if leader.Relay == "" || a.role() == telemetry.Forwarder {
 		return nil
 	}
-	return finding.Detour.New(finding.Values{"leader": cmp.Or(a.nameOf(leader.ServerID), leader.ServerID), "address": leader.Address})
+	return finding.Detour.New(finding.Values{"leader": finding.Called(a.nameOf(leader.ServerID), leader.ServerID), "address": leader.Address})
 }
 
 // replicas returns where to look for a replica. On a detour the relay comes first, because the others may

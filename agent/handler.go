@@ -63,7 +63,9 @@ func (a *Agent) Answer(ctx context.Context, q *linkpb.Question) (*linkpb.Answer,
 	case *linkpb.Question_Term:
 		a.duplicates.Heard(q.Term.GetTwin())
 		term := a.raft.AnswerTerm(ctx, q.Term)
-		term.Relay = a.router.RelayOffer()
+		if term.Relay = a.router.RelayOffer(); q.Term.GetElection() {
+			term.Awaits = a.recovery.AwaitsLeases().GetText()
+		}
 		out.Answer = &linkpb.Answer_Term{Term: term}
 	case *linkpb.Question_Founding:
 		f := a.bootstrap.Answer(q.Founding)

@@ -12,8 +12,23 @@ import (
 	"github.com/raftlock/raftlock/internal/finding/report"
 )
 
-// survivorAfter is how long a restarted member must run without a quorum before it counts as started.
-const survivorAfter = 30 * time.Second
+const (
+	// survivorAfter is how long a restarted member must run without a quorum before it counts as started.
+	survivorAfter = 30 * time.Second
+	// usualTime is how long agents may need to find each other after a start, a stop or an election. The status
+	// guesses no cause until then.
+	usualTime = 10 * time.Second
+)
+
+// justStarted reports whether this agent is in its usual time, and has reached no leader yet.
+func (a *Agent) justStarted() bool {
+	return a.cfg.Clock()-a.startedAt < usualTime && a.router.LastAnswered().ServerID == ""
+}
+
+// settling reports whether a voter or standby has just started or stopped, or this agent has just found a leader.
+func (a *Agent) settling() bool {
+	return a.peers.Steady() < usualTime || a.leaderReached() != "" && a.Sessions().ReachAge() < usualTime
+}
 
 // Problems returns what this agent is waiting for, and what is wrong with it. It asks no other agent.
 func (a *Agent) Problems() finding.List {
@@ -28,7 +43,11 @@ func (a *Agent) Problems() finding.List {
 	if a.ClusterID() == "" {
 		list.Add(a.whyNoCluster(boot.Doing, host))
 	} else if a.isolated() {
-		list.Add(a.whyIsolated(a.whyApart(host), host))
+		row, cause := finding.Isolated, a.whyAlone(host)
+		if cause == nil && !a.justStarted() {
+			row = finding.IsolatedLong
+		}
+		list.Add(finding.Because(row.New(nil), cause))
 	}
 	if len(boot.Clusters) > 1 {
 		list.Add(finding.TwoClusters.New(finding.Values{"clusters": strings.Join(boot.Clusters, " ")}))
@@ -43,7 +62,13 @@ func (a *Agent) whyNoCluster(doing *finding.Finding, host finding.List) *finding
 	}
 	cause := a.whyApart(host)
 	if cause == nil && a.cfg.Joins && a.peers.Alone() {
-		cause = finding.Because(finding.FindsNobody.New(nil), finding.JoinFailed.From(host))
+		switch cause = a.whyAlone(host); {
+		case a.bootstrap.ClusterID() != "": // it has been a member
+		case cause == nil && !a.justStarted():
+			cause = finding.FindsNobodyLong.New(nil)
+		default:
+			cause = finding.Because(finding.FindsNobody.New(nil), cause)
+		}
 	}
 	if doing == nil && cause == nil { // the agent has only just started
 		return nil

@@ -3,6 +3,9 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
+	"maps"
+	"net"
 	"slices"
 	"time"
 
@@ -67,6 +70,13 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	}
 	causes.Add(a.tenantProblems(members)...)
 	causes.Add(gossip, finding.CAExpires.From(host))
+	if a.settling() {
+		causes = slices.DeleteFunc(causes, finding.IsGuess)
+	}
+	explained := finding.UnderWay.In(causes) || obstacle != nil || a.recovery.Doing() != nil
+	if a.justStarted() && a.bootstrap.ClusterID() != "" && a.leaderReached() == "" && !explained {
+		causes.Add(finding.UnderWay.New(nil))
+	}
 	causes.Add(members.GetFindings()...)
 	causes.Add(a.cfg.Bootstrap.ExpectWarning(int(members.Voters)))
 	members.Findings = causes
@@ -161,18 +171,20 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, li
 		r, err := a.cfg.Network.Ask(asking, at, &linkpb.Question{From: a.cfg.Name, Question: &linkpb.Question_Term{Term: question}})
 		return result{r, err}
 	})
-	failures := map[string]string{} // by address
-	answered, newest := map[string]bool{a.ServerID(): true}, a.raft.AnswerTerm(ctx, question)
-	newestLog, informed := logEndOf(newest), ""
+	failures := map[string]error{}                          // by address
+	answered := map[string]string{a.ServerID(): a.cfg.Name} // names by server id
+	newest := a.raft.AnswerTerm(ctx, question)
+	newestLog, informed, awaits := logEndOf(newest), "", a.recovery.AwaitsLeases().GetText()
 	for i, result := range results {
-		if result.err != nil {
-			failures[addresses[i]] = link.Cause(result.err)
-		}
 		r := result.answer
+		failures[addresses[i]] = result.err
+		if r.GetClusterId() == "" || r.ClusterId == a.ClusterID() { // a restored voter tells no id until its wait is over
+			awaits = cmp.Or(awaits, r.GetTerm().GetAwaits())
+		}
 		if r.GetClusterId() != a.ClusterID() {
 			continue
 		}
-		answered[r.ServerId] = true
+		answered[r.ServerId] = r.Agent
 		t := r.GetTerm()
 		if !t.GetMember() {
 			continue
@@ -190,26 +202,35 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, li
 		}
 	}
 	for _, m := range members.Servers {
-		m.Silent = !answered[m.ServerId]
+		m.Name, m.Silent = cmp.Or(m.Name, answered[m.ServerId]), answered[m.ServerId] == ""
 	}
 	var blocked []membership.Member
 	for _, m := range a.cfg.Gossip.Members() {
-		if !m.Dead && m.ClusterID == a.ClusterID() && !answered[m.ServerID] && slices.Contains(addresses, m.Address) {
+		if !m.Dead && m.ClusterID == a.ClusterID() && answered[m.ServerID] == "" && slices.Contains(addresses, m.Address) {
 			blocked = append(blocked, m)
 		}
 	}
-	if len(blocked) > 0 {
-		if causes = a.whyNoAnswer(blocked, failures); len(members.Servers) == 0 { // without a member list, no voter is known to be down
-			return nil, finding.Because(finding.VotersUnreachable.New(nil), causes...)
-		}
+	causes = a.whyNoAnswer(blocked, failures, a.settling())
+	if len(blocked) > 0 && len(members.Servers) == 0 { // without a member list, no voter is known to be down
+		return nil, cmp.Or(finding.VotersUnreachable.Worded(awaits), finding.Because(finding.VotersUnreachable.New(nil), causes...))
 	}
-	if id := newest.LeaderId; id != "" && !answered[id] {
-		name, at := cmp.Or(a.nameOf(id), id), newest.LeaderAddress
-		if obstacle = finding.LeaderUnreachable.New(finding.Values{"agent": name, "address": at}); failures[at] != "" {
-			obstacle = finding.LeaderFails.New(finding.Values{"agent": name, "address": at, "error": failures[at]})
+	if !finding.RecoveryWait.Is(a.recovery.Doing()) {
+		causes.Add(finding.UnderWay.Worded(awaits))
+	}
+	if id := newest.LeaderId; id != "" && answered[id] == "" {
+		name, at := finding.Called(a.nameOf(id), id), newest.LeaderAddress
+		if obstacle = finding.LeaderUnreachable.New(finding.Values{"agent": name, "address": at}); failures[at] != nil {
+			obstacle = finding.LeaderFails.New(finding.Values{"agent": name, "address": at, "error": link.Cause(failures[at])})
 		}
-	} else if id == "" && a.Sessions().ReachAge() >= electionOverdue {
-		obstacle = stuckElection(members.Servers)
+	} else if id == "" && a.Sessions().ReachAge() < electionOverdue {
+		// The status counts a voter as there only if gossip hears it too.
+		if !slices.ContainsFunc(members.Servers, func(m *linkpb.RaftServer) bool { return m.Voter && !m.Silent && !a.aliveInGossip(m.ServerId) }) {
+			causes.Add(election(finding.Electing, members.Servers))
+		}
+	} else if id == "" {
+		if obstacle = election(finding.ElectionStuck, members.Servers); a.settling() { // the time went by without a majority
+			obstacle = election(finding.ElectionLate, members.Servers)
+		}
 		if len(members.Servers) == 0 && (newest.Member || informed != "") && newestLog == (consensus.LogEnd{}) {
 			obstacle = finding.NoLog.New(nil)
 		}
@@ -217,31 +238,31 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, li
 	return causes, obstacle
 }
 
-// whyNoAnswer describes agents that gossip hears, but that this agent cannot ask. It suspects a firewall only for
-// those that have not failed authentication. failures has the system's errors, by address.
-func (a *Agent) whyNoAnswer(agents []membership.Member, failures map[string]string) (causes finding.List) {
-	var refused, silent, errs []string
+// whyNoAnswer describes agents that gossip hears, but that this agent cannot ask, with one finding for each error. It
+// suspects a firewall only after a timeout, and not while the cluster is settling. failures has the errors, by address.
+func (a *Agent) whyNoAnswer(agents []membership.Member, failures map[string]error, settling bool) (causes finding.List) {
+	var refused []string
+	silent, rows := map[string][]string{}, map[string]*finding.Row{} // by the error's words
 	for _, m := range agents {
-		who, problem := m.Name+" at "+m.Address, ""
-		if a.cfg.DialProblem != nil {
-			problem = a.cfg.DialProblem(m.Address)
+		who, err := m.Name+" at "+m.Address, failures[m.Address]
+		if a.cfg.DialProblem != nil && a.cfg.DialProblem(m.Address) != "" {
+			refused = append(refused, who+": "+a.cfg.DialProblem(m.Address))
+			continue
 		}
-		if problem == "" {
-			silent = append(silent, who)
-			if failure := failures[m.Address]; failure != "" && !slices.Contains(errs, failure) {
-				errs = append(errs, failure)
-			}
-		} else {
-			refused = append(refused, who+": "+problem)
+		cause, row := "", finding.NoAnswerYet // it has answered, but not as an agent of this cluster
+		if err != nil {
+			cause, row = link.Cause(err), finding.NoAnswer
 		}
+		if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() && !settling {
+			row = finding.NoAnswerInTime
+		}
+		silent[cause], rows[cause] = append(silent[cause], who), row
 	}
 	if len(refused) > 0 {
 		causes.Add(finding.ForeignTarget.New(finding.Values{"failure": finding.FirstOf(refused)}))
 	}
-	if len(errs) > 0 {
-		causes.Add(finding.NoAnswerBecause.New(finding.Values{"agents": someOf(silent), "errors": someOf(errs)}))
-	} else if len(silent) > 0 { // an agent of another cluster has answered in their place
-		causes.Add(finding.NoAnswer.New(finding.Values{"agents": someOf(silent)}))
+	for _, cause := range slices.Sorted(maps.Keys(silent)) {
+		causes.Add(rows[cause].New(finding.Values{"agents": someOf(silent[cause]), "errors": cause}))
 	}
 	return causes
 }
@@ -250,8 +271,8 @@ func logEndOf(t *linkpb.TermAnswer) consensus.LogEnd {
 	return consensus.LogEnd{Term: t.GetLogEnd().GetTerm(), Index: t.GetLogEnd().GetIndex()}
 }
 
-// stuckElection describes a cluster that has long had no leader. It is nil unless most voters answer.
-func stuckElection(servers []*linkpb.RaftServer) *finding.Finding {
+// election describes a cluster without a leader in the words of row. It is nil unless most voters answer.
+func election(row *finding.Row, servers []*linkpb.RaftServer) *finding.Finding {
 	voters, answering := 0, 0
 	for _, m := range servers {
 		if !m.Voter {
@@ -265,7 +286,7 @@ func stuckElection(servers []*linkpb.RaftServer) *finding.Finding {
 	if answering <= voters/2 {
 		return nil
 	}
-	return finding.ElectionStuck.New(finding.Values{"answering": answering, "voters": voters})
+	return row.New(finding.Values{"answering": answering, "voters": voters})
 }
 
 // diskObstacle names the agents whose hung disks keep the leader from granting locks. It is nil
@@ -296,7 +317,7 @@ func (a *Agent) diskObstacle(members *linkpb.MembersAnswer, leader string) *find
 func (a *Agent) gossipProblem(host finding.List) *finding.Finding {
 	symptom := finding.UDPNotSent.From(host)
 	if id := a.leaderReached(); symptom == nil && id != "" && id != a.ServerID() && !a.aliveInGossip(id) {
-		symptom = finding.UnheardLeader.New(finding.Values{"agent": cmp.Or(a.nameOf(id), id)})
+		symptom = finding.UnheardLeader.New(finding.Values{"agent": finding.Called(a.nameOf(id), id)})
 	}
 	if symptom == nil {
 		return nil

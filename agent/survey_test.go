@@ -1,7 +1,9 @@
 package agent
 
 import (
-	"strings"
+	"context"
+	"net"
+	"syscall"
 	"testing"
 
 	"github.com/raftlock/raftlock/agent/cluster/membership"
@@ -35,32 +37,28 @@ func TestDiskObstacle(t *testing.T) {
 	}
 }
 
-func TestFailedAuthenticationIsNotBlamedOnTheFirewall(t *testing.T) {
-	checkPeerPort := "; " + finding.NoAnswer.Cure
+func TestOnlyATimeoutIsBlamedOnTheFirewall(t *testing.T) {
+	const silent = "this agent gets no answer from "
+	firewall, late := "; "+finding.NoAnswerInTime.Cure, context.DeadlineExceeded
+	noRoute := &net.OpError{Op: "dial", Err: syscall.EHOSTUNREACH}
 	agents := []membership.Member{{Name: "a", Address: "a:1"}, {Name: "b", Address: "b:1"}}
-	for want, problems := range map[string]map[string]string{
-		"this agent gets no answer from a at a:1, b at b:1 (timed out)" + checkPeerPort:                           nil,
-		"no connection to a at a:1: unknown CA (and 1 more)":                                                      {"a:1": "unknown CA", "b:1": "expired"},
-		"no connection to b at b:1: expired; this agent gets no answer from a at a:1 (timed out)" + checkPeerPort: {"b:1": "expired"},
+	for _, c := range []struct {
+		a, b     error
+		problems map[string]string
+		want     string
+	}{
+		{late, late, nil, silent + "a at a:1, b at b:1 (timed out)" + firewall},
+		{noRoute, noRoute, nil, silent + "a at a:1, b at b:1 (no route to host)"},
+		{noRoute, late, nil, silent + "a at a:1 (no route to host); " + silent + "b at b:1 (timed out)" + firewall},
+		{nil, nil, nil, "still starting, or in another cluster: a at a:1, b at b:1"},
+		{late, late, map[string]string{"a:1": "unknown CA", "b:1": "expired"}, "no connection to a at a:1: unknown CA (and 1 more)"},
+		{late, late, map[string]string{"b:1": "expired"}, "no connection to b at b:1: expired; " + silent + "a at a:1 (timed out)" + firewall},
 	} {
 		a := new(Agent)
-		a.cfg.DialProblem = func(address string) string { return problems[address] }
-		if got := strings.Join(a.whyNoAnswer(agents, map[string]string{"a:1": "timed out", "b:1": "timed out"}).Sentences(), "; "); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-}
-
-func TestRefusedJoinIsNotBlamedOnTheNetwork(t *testing.T) {
-	const alone, failed = "sees no other agent, and the cluster may work without this host", "the last join of a:1 failed (no luck)"
-	for want, refusing := range map[string][]string{
-		alone + "; check the network, and that --join names a host that runs; " + failed: nil,
-		alone + "; " + failed: {"a:1: another key"},
-	} {
-		a := new(Agent)
-		a.cfg.Bootstrap.ForeignTargets = func() ([]string, bool) { return refusing, true }
-		if got := finding.Sentence(a.whyIsolated(nil, finding.List{finding.JoinFailed.New(finding.Values{"target": "a:1", "error": "no luck"})})); got != want {
-			t.Errorf("got %q, want %q", got, want)
+		a.cfg.DialProblem = func(address string) string { return c.problems[address] }
+		causes := a.whyNoAnswer(agents, map[string]error{"a:1": c.a, "b:1": c.b}, false)
+		if got := finding.Sentence(causes...); got != c.want {
+			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
 }

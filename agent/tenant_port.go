@@ -39,6 +39,7 @@ func (a *Agent) newLoginServer() *login.Server {
 		Name: a.cfg.Name, ServerID: a.ServerID(), ClusterID: a.ClusterID, Registry: a.cfg.Tenants.Registry, FormerClusters: a.cfg.Tenants.FormerClusters,
 		Raft: a.raft, Linked: a.router.Leader, Reach: a.Reach, AskMembers: a.askMembers, Audit: a.tenantAudit(),
 		Disowns: func(id string) bool { return a.recovery.Disowns(id) },
+		Awaits:  func() string { return a.recovery.AwaitsLeases().GetText() },
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"os"
 	"strings"
 	"syscall"
 
@@ -36,30 +37,24 @@ func (p *Pool) JoinProblem() *finding.Finding {
 	if failed == nil {
 		return nil
 	}
-	target, port := t.describe(failed.at), p.usualPort()
-	switch otherPort := failed.at.Port() != port; {
+	target := t.describe(failed.at)
+	switch timeout, _ := errors.AsType[net.Error](failed); {
 	case outsideValidity(failed), shortage.Is(failed):
 	case p.isForeign(failed):
 		// It may be a host of this cluster with a newer key. The log and ForeignTargets have the long text.
 		return finding.JoinRefused.New(finding.Values{"target": target})
-	case otherPort && t.isName():
-		return finding.JoinNameOtherPort.New(finding.Values{"target": target, "error": failed, "port": port})
-	case otherPort:
-		return finding.JoinOtherPort.New(finding.Values{"target": target, "error": failed, "port": port})
-	case !hostIsSilent(failed) && t.isName():
-		return finding.JoinNamePort.New(finding.Values{"target": target, "error": failed, "port": port})
-	case !hostIsSilent(failed):
-		return finding.JoinPort.New(finding.Values{"target": target, "error": failed, "port": port})
-	case t.isName():
-		return finding.JoinName.New(finding.Values{"target": target, "error": failed})
+	case timeout != nil && timeout.Timeout():
+		return finding.JoinTimedOut.New(finding.Values{"target": target, "error": failed})
+	case !nothingListens(failed):
+		return finding.JoinPort.New(finding.Values{"target": target, "error": failed, "port": p.usualPort()})
 	}
 	return finding.JoinFailed.New(finding.Values{"target": target, "error": failed})
 }
 
-// hostIsSilent reports whether nothing has answered at an address, so that nothing points to a wrong port.
-func hostIsSilent(err error) bool {
-	timeout, ok := errors.AsType[net.Error](err)
-	return ok && timeout.Timeout() || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
+// nothingListens reports whether the system has refused a connection, so that nothing points to another kind of port.
+func nothingListens(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH) ||
+		errors.Is(err, os.ErrPermission)
 }
 
 // isName reports whether the target is a host name, and not an IP address.

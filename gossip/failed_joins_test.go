@@ -16,8 +16,8 @@ import (
 )
 
 func TestFailedJoinIsExplained(t *testing.T) {
-	const hint = "--join takes the other agent's gossip port (7946 if you give none)"
-	const peerPort = "the last join of 10.0.0.3:7950 failed (no luck); " + hint + ", not the peer port that status lists"
+	const hint = "--join takes the other agent's gossip port (7946 if you give none), not the peer port that status lists"
+	const peerPort = "the last join of 10.0.0.3:7950 failed (no luck); " + hint
 	for join, want := range map[string]string{
 		"10.0.0.2":               "the last join of 10.0.0.2:7946 failed (no luck); " + hint,
 		"10.0.0.3:7950":          peerPort,
@@ -79,12 +79,12 @@ func TestAWrongKeyIsNotBlamedOnThePort(t *testing.T) {
 }
 
 func TestFailedJoinNamesWhatTheUserWrote(t *testing.T) {
-	const failed, check = "the last join of locks.example at 10.0.0.2:7946 failed ", "; check the addresses to which that name resolves"
+	const failed = "the last join of locks.example at 10.0.0.2:7946 failed "
 	foreign := errors.New("another key")
 	for cause, want := range map[error]string{
-		syscall.EHOSTUNREACH:   failed + "(no route to host)" + check,
-		os.ErrDeadlineExceeded: failed + "(i/o timeout)" + check,
-		syscall.ECONNREFUSED:   failed + "(connection refused)" + check + "; --join takes the other agent's gossip port (7946 if you give none)",
+		syscall.EHOSTUNREACH:   failed + "(no route to host)",
+		os.ErrDeadlineExceeded: failed + "(i/o timeout); " + finding.JoinTimedOut.Cure,
+		syscall.ECONNREFUSED:   failed + "(connection refused)",
 		foreign:                failed + "(it answers, but the handshake fails: compare keys and certificates)",
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -81,7 +81,7 @@ func missing(r *recovery.Report) []string {
 	for _, name := range r.Missing {
 		for _, a := range r.Agents {
 			if !a.Voter && (a.Name == name || a.Address == name) {
-				name = a.Name + " (lost its disk)"
+				name = a.Name + " (new data directory)"
 				break
 			}
 		}

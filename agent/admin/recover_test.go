@@ -19,7 +19,7 @@ func TestMissingVotersThatLostTheirDisks(t *testing.T) {
 		Missing: []string{"10.0.0.2:7950", "n3", "n4"}, Voters: 5, LocksHeld: 2,
 	}
 	got := lookedAt(r, "")
-	if want := []string{"n2 (lost its disk)", "n3 (lost its disk)", "n4"}; !slices.Equal(got.Missing, want) || got.LocksHeld != 2 {
+	if want := []string{"n2 (new data directory)", "n3 (new data directory)", "n4"}; !slices.Equal(got.Missing, want) || got.LocksHeld != 2 {
 		t.Errorf("%q, locks held: %d", got.Missing, got.LocksHeld)
 	}
 }

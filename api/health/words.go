@@ -23,6 +23,7 @@ func summary(s *api.StatusResponse, v Verdict) finding.List {
 	case Problem:
 		switch rest := v[1:]; {
 		case finding.CannotConnect.In(findings) && !s.HasQuorum: // it cannot tell who is missing
+		case finding.VotersUnreachable.Is(problem) && problem.Cure == "": // nothing has failed: the voter has said what it waits for
 		case s.Reach == api.Reason_REASON_NO_QUORUM, s.Reach == api.Reason_REASON_NO_LEADER:
 			return append(unreachable(s), problem)
 		case rest.Degraded(): // a problem can last for weeks, and must not hide a missing voter
@@ -61,7 +62,8 @@ func summary(s *api.StatusResponse, v Verdict) finding.List {
 
 // unreachable says what an agent does not reach. The cluster may work without that agent.
 func unreachable(s *api.StatusResponse) (words finding.List) {
-	switch gone, noQuorum := list(voters(s, isMissing)), s.Reach == api.Reason_REASON_NO_QUORUM; {
+	elects := slices.ContainsFunc(s.Findings, func(f *finding.Finding) bool { return f.Values["answering"] != "" }) // newer than Reach
+	switch gone, noQuorum := list(voters(s, isMissing)), s.Reach == api.Reason_REASON_NO_QUORUM && !elects; {
 	case noQuorum && gone == "":
 		words.Add(finding.NoQuorum.New(nil))
 	case noQuorum:
@@ -128,7 +130,7 @@ func diskFaults(s *api.StatusResponse) (faults finding.List) {
 func voters(s *api.StatusResponse, is func(*api.Node) bool) (names []string) {
 	for _, n := range s.GetNodes() {
 		if n.Role == api.Node_ROLE_VOTER && is(n) {
-			names = append(names, n.Name)
+			names = append(names, finding.Called(n.Name, n.ServerId))
 		}
 	}
 	return names

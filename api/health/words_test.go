@@ -31,7 +31,7 @@ func TestSummary(t *testing.T) {
 		{"+ff", &api.StatusResponse{StateMaxBytes: new(uint64(0)), Findings: finding.List{finding.DiskRefuses.New(finding.Values{"agent": "n3", "error": "input/output error"})}},
 			"too few voters can store new locks: the disk of n3 refuses writes: input/output error; little disk space on n2"},
 		{"+--", &api.StatusResponse{Reach: api.Reason_REASON_NO_QUORUM, Findings: finding.List{lost("n2"), lost("n3")}},
-			"no quorum is reachable from this host (missing: n2, n3); n2, n3 have lost their disks; holds stay valid to their deadlines"},
+			"no quorum is reachable from this host (missing: n2, n3); n2, n3 run with new data directories; holds stay valid to their deadlines"},
 		{"+--", &api.StatusResponse{Reach: api.Reason_REASON_NO_QUORUM, Findings: finding.List{finding.CannotConnect.Worded("no port")}}, "no port"},
 	} {
 		s := c.status

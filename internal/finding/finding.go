@@ -118,6 +118,12 @@ func (r *Row) From(list List) *Finding {
 	return nil
 }
 
+// IsGuess reports whether f has a cure, although a start, a stop or an election causes it for a moment too. f may be nil.
+func IsGuess(f *Finding) bool {
+	guesses := []*Row{SilentMember, UnlinkedMember, UnheardMember, JoinTimedOut}
+	return slices.ContainsFunc(guesses, func(r *Row) bool { return r.Is(f) && r.Cure == f.Cure })
+}
+
 // Sentence joins the texts and the cures of those findings that are not nil.
 func Sentence(findings ...*Finding) (sentence string) {
 	for _, f := range findings {
@@ -136,6 +142,17 @@ func Some(names []string, limit int) string {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), more)
 	}
 	return strings.Join(names, ", ")
+}
+
+// ShortID returns the part of a server id that people are shown, and may type.
+func ShortID(id string) string { return fmt.Sprintf("%.8s", id) }
+
+// Called returns a server's name. If nobody knows that, so that it is empty or the id, Called returns the short id.
+func Called(name, id string) string {
+	if name == "" || name == id {
+		return ShortID(id)
+	}
+	return name
 }
 
 // FirstOf shortens a list to its first text and the number of the others.

@@ -35,10 +35,10 @@ var (
 	RivalDisowned = Rival.or("more than one cluster grants locks: this host is in the cluster {own}, which an administrator has kept, "+
 		"and the disowned cluster {other} has a leader again", "stop all agents of the disowned cluster: see {manual}")
 	RecoveryWait = row(Row{
-		Code: "recovery_wait", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/recover.md#1-run-the-recovery",
-		Text: "waits until the last lease of the cluster that was given up has ended",
+		Code: "recovery_wait", Severity: Problem, Symptom: true, Hides: []string{"voters_down", "alone_on_loopback"}, Manual: "docs/recover.md#1-run-the-recovery",
+		Text: "restored; waiting for old leases, {left} left",
 	})
-	RecoveryUnderWay = RecoveryWait.or("a recovery is under way: it waits until the last lease of the lost cluster has ended", "")
+	RecoveryUnderWay = RecoveryWait.or("a recovery is under way; waiting for old leases, {left} left", "")
 	Recovery         = row(Row{
 		Code: "recovery", Severity: Problem, Hides: []string{"two_clusters"}, Manual: "docs/recover.md#if-the-old-cluster-returns",
 		Text: "a recovery has replaced this cluster: this host is in the old cluster {own}, from which cluster {other} was recovered",
@@ -48,6 +48,7 @@ var (
 	RecoveryOther = Recovery.or("a recovery has replaced this cluster: this host is in the cluster {own}, which has stopped because cluster {other} "+
 		"has disowned it, or comes from another recovery", "to keep that cluster, move this one's hosts to it; "+
 		"to keep this cluster, stop that one, and run raftlock admin disown on one host of this one; see {manual}")
+	RecoverySwitch = Recovery.or("this host is moving to the recovered or restored cluster, and its agent restarts", "")
 	RecoveryCutOff = Recovery.or("other hosts wait for a new cluster that this one was about to begin",
 		"run the command again that was cut off here, raftlock admin recover or raftlock snapshot restore")
 	RaftServer = row(Row{
@@ -99,7 +100,7 @@ var (
 	NoClusterAsking       = NoCluster.or("asking the first voters to form a cluster: {agents}", "")
 	NoClusterNotAgreed    = NoCluster.or("starting the cluster, but not all agents have agreed", "")
 	NoClusterPausing      = NoCluster.or("waiting before asking again the agents that did not agree; so far there are {agents}", "")
-	NoClusterFound        = NoCluster.or("found a cluster, and asks its members about it: {cluster} on {agents}", "")
+	NoClusterFound        = NoCluster.or("found a cluster, and asks its members about it: {agents}", "")
 	NoClusterSeveral      = NoCluster.or("sees more than one cluster, and joins none of them: {clusters}", "")
 	NoClusterRecovered    = NoCluster.or("sees a cluster and another one that was made from it, and joins none of them, because these agents may still reach a leader of the old one: {agents}", "")
 	NoClusterReturning    = NoCluster.or("returning to its cluster", "")
@@ -107,7 +108,8 @@ var (
 	NoClusterForTenant    = NoCluster.or("looking for the leader", "")
 	// These are only given to Because. Without the first, the operator might start more new agents or change --initial, and
 	// get a second cluster.
-	FindsNobody     = NoCluster.or("sees no other agent: if the cluster exists already, check that --join names a host of it that runs", "")
+	FindsNobody     = NoCluster.or("sees no other agent, so it cannot tell whether the cluster exists already", "")
+	FindsNobodyLong = FindsNobody.orCure("if it does, check that --join names a host of it that runs")
 	InitialLacks    = NoCluster.or("--initial does not name this agent, so it starts none", "")
 	InitialMisnames = NoCluster.or("--initial names {listed}, and that agent's --name is {name}: write the same name in both, on every agent", "")
 	InitialDiffers  = NoCluster.or("--initial is {initial} on {name}, but differs on {other}: it must be the same on every agent (agents with other settings: {count})", "")
@@ -123,10 +125,9 @@ var (
 	Isolated = row(Row{
 		Code: "isolated", Severity: Problem, Symptom: true, Manual: "docs/repair.md#a-host-is-cut-off",
 		Text: "sees no other agent, and the cluster may work without this host",
-		Cure: "check the network, and that --join names a host that runs",
 	})
-	IsolatedBecause = Isolated.orCure("")
-	TwoClusters     = row(Row{
+	IsolatedLong = Isolated.orCure("if this persists, check that the other hosts run, and the network")
+	TwoClusters  = row(Row{
 		Code: "two_clusters", Severity: Problem, Manual: "docs/repair.md#there-are-two-clusters",
 		Text: "sees more than one cluster in its gossip pool: {clusters}",
 	})
@@ -163,6 +164,7 @@ var (
 		Code: "election_stuck", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/repair.md#if-a-majority-answers-but-elects-no-leader",
 		Text: "{answering} of {voters} voters answer, but elect no leader", Cure: "see {manual}",
 	})
+	ElectionLate    = ElectionStuck.or("{answering} of {voters} voters answer, and are electing a leader", "")
 	LeaderDiskHangs = row(Row{
 		Code: "too_few_disks", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/operate.md#the-disk-hangs",
 		Text: "the disk of the leader {agent} hangs",
@@ -203,10 +205,13 @@ const (
 	checkPath       = " and the load on both hosts, and look for lost packets or a full link"
 )
 
-const (
-	checkJoinName      = "check the addresses to which that name resolves"
-	checkJoinPort      = "--join takes the other agent's gossip port ({port} if you give none)"
-	checkJoinOtherPort = checkJoinPort + ", not the peer port that status lists"
+// What goes on while there is no leader. These hide the advice for voters that are lost.
+var (
+	UnderWay = row(Row{
+		Code: "under_way", Severity: Outlook, Hides: []string{"voters_down", "majority_may_be_lost", "alone_on_loopback"}, Manual: "docs/repair.md#there-is-no-leader",
+		Text: "this agent has just started, and waits for the voters",
+	})
+	Electing = UnderWay.or("{answering} of {voters} voters answer, and are electing a leader", "")
 )
 
 // What an agent finds out about the network.
@@ -222,10 +227,11 @@ var (
 	DetourEnds = OnDetour.or("this agent reaches the leader {leader} by a detour through {relay}, until the direct path has worked for some seconds", "")
 	NoAnswer   = row(Row{
 		Code: "no_answer", Severity: Outlook, Manual: "docs/operate.md#firewalls",
-		Text: "this agent gets no answer from {agents}", Cure: checkPeerPort,
+		Text: "this agent gets no answer from {agents} ({errors})",
 	})
-	NoAnswerBecause = NoAnswer.or("this agent gets no answer from {agents} ({errors})", checkPeerPort)
-	SilentMember    = row(Row{
+	NoAnswerInTime = NoAnswer.orCure(checkPeerPort)
+	NoAnswerYet    = NoAnswer.or("still starting, or in another cluster: {agents}", "")
+	SilentMember   = row(Row{
 		Code: "silent_member", Severity: Outlook, Manual: "docs/operate.md#firewalls",
 		Text: "the leader gets no answer from {agent} at {address}", Cure: checkAddress,
 	})
@@ -264,19 +270,16 @@ var (
 	})
 	Unresolved = row(Row{
 		Code: "unresolved", Severity: Outlook, Manual: "docs/operate.md#a-first-start",
-		Text: "cannot resolve a name in --join ({error})", Cure: "check the name, and this host's name servers",
+		Text: "cannot resolve a name in --join ({error})",
 	})
 	JoinFailed = row(Row{
 		Code: "join_failed", Severity: Outlook, Manual: "docs/operate.md#a-first-start",
 		Text: "the last join of {target} failed ({error})",
 	})
-	JoinRefused       = JoinFailed.or("the last join of {target} failed (it answers, but the handshake fails: compare keys and certificates)", "")
-	JoinName          = JoinFailed.orCure(checkJoinName)
-	JoinPort          = JoinFailed.orCure(checkJoinPort)
-	JoinOtherPort     = JoinFailed.orCure(checkJoinOtherPort)
-	JoinNamePort      = JoinFailed.orCure(checkJoinName + "; " + checkJoinPort)
-	JoinNameOtherPort = JoinFailed.orCure(checkJoinName + "; " + checkJoinOtherPort)
-	OuterAddress      = row(Row{
+	JoinRefused  = JoinFailed.or("the last join of {target} failed (it answers, but the handshake fails: compare keys and certificates)", "")
+	JoinTimedOut = JoinFailed.orCure("if this persists, check that host, and the firewall (TCP, the gossip port)")
+	JoinPort     = JoinFailed.orCure("--join takes the other agent's gossip port ({port} if you give none), not the peer port that status lists")
+	OuterAddress = row(Row{
 		Code: "outer_address", Severity: Outlook, Manual: "docs/operate.md#addresses",
 		Text: "--advertise {address} is not an address of this host",
 		Cure: "check that it is up to date, and that a NAT forwards the gossip and peer ports from there",
@@ -295,8 +298,8 @@ var (
 	})
 	DiskLost = row(Row{
 		Code: "disk_lost", Severity: Outlook, Hides: []string{"voters_down", "majority_may_be_lost"}, Manual: "docs/recover.md#when-the-majority-is-lost",
-		Text: "{agent} has lost its disk: its agent runs with a new data directory, and cannot vote",
-		Cure: "if the disk is only not mounted, stop that agent, mount it, and start the agent; otherwise see {manual}",
+		Text: "{agent} runs with a new data directory, and cannot vote",
+		Cure: "if its disk is only not mounted, stop that agent, mount it, and start the agent; otherwise see {manual}",
 	})
 	SnapshotUnreadable = row(Row{
 		Code: "snapshot_unreadable", Severity: Outlook, Manual: "docs/repair.md#the-leader-cannot-read-its-snapshot",
@@ -342,10 +345,11 @@ var (
 		Text: "{agent} loses its vote: {target}",
 	})
 	BecomesVoter = row(Row{
-		Code: "becomes_voter", Severity: Outlook, Manual: "docs/hosts.md#add-a-host",
+		Code: "becomes_voter", Severity: Outlook, Hides: []string{"too_few_voters"}, Manual: "docs/hosts.md#add-a-host",
 		Text: "{agent} becomes a voter{when}",
 	})
-	TooFewAgents = row(Row{
+	OthersBecomeVoters = BecomesVoter.or("the leader is new, and adds voters as their agents connect", "")
+	TooFewAgents       = row(Row{
 		Code: "too_few_agents", Severity: Outlook, Manual: "docs/hosts.md#set-the-number-of-voters",
 		Text: "there are agents for {agents} of {voters} voters",
 		Cure: "start more without --role forwarder, or lower the number with raftlock admin voters",
@@ -577,8 +581,8 @@ var (
 	NoQuorum        = condition("no_quorum", "no quorum is reachable from this host")
 	NoQuorumNamed   = NoQuorum.or("no quorum is reachable from this host (missing: {agents})", "")
 	HoldsStayValid  = NoQuorum.or("holds stay valid to their deadlines", "")
-	OneDiskLost     = NoQuorum.or("{agent} has lost its disk", "")
-	DisksLost       = NoQuorum.or("{agents} have lost their disks", "")
+	OneDiskLost     = NoQuorum.or("{agent} runs with a new data directory", "")
+	DisksLost       = NoQuorum.or("{agents} run with new data directories", "")
 	NoLeader        = condition("no_leader", "no leader is reachable from this host")
 	NoLeaderNamed   = NoLeader.or("no leader is reachable from this host (missing: {agents})", "")
 	Draining        = condition("draining", "this agent is being drained; raftlock admin drain --cancel ends that")

@@ -143,7 +143,7 @@ func TestStoryRecoveryWaitsForTheLastLease(t *testing.T) {
 		time.AfterFunc(5*time.Second, func() { doing <- report.Doing(left.Agent().Problems()) })
 		_, err := left.Agent().Recovery().Recover(context.Background(), recovery.Options{})
 		c.must("recover", err)
-		if says := <-doing; !strings.Contains(says, "waits until the last lease") {
+		if says := <-doing; !strings.Contains(says, "waiting for old leases") {
 			c.Fatal("meanwhile the agent says %q", says)
 		}
 		c.WaitLeader(time.Minute)

@@ -17,7 +17,7 @@ import (
 // recovered cluster (package agent/cluster/recovery) may have replaced it, and not show in gossip
 // yet.
 func (b *Bootstrap) joinExisting(ctx context.Context, clusterID string, v snapshot) {
-	b.setDoing(finding.NoClusterFound.New(finding.Values{"cluster": clusterID, "agents": finding.FirstOf(names(v.membersOf(clusterID)))}))
+	b.setDoing(finding.NoClusterFound.New(finding.Values{"agents": finding.FirstOf(names(v.membersOf(clusterID)))}))
 	if time.Since(b.began) < b.cfg.Still && !b.hasLeader(ctx, clusterID, v) {
 		return
 	}

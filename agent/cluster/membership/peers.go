@@ -66,8 +66,11 @@ type PeersConfig struct {
 type Peers struct {
 	cfg PeersConfig
 
-	mu    sync.Mutex // guards known; the slice itself never changes
+	mu    sync.Mutex // guards the next three; the slice itself never changes
 	known []remembered
+	// servers is a checksum of the voters and standbys that run, and serversSince is when it last changed.
+	servers      uint64
+	serversSince time.Time
 
 	// Only the goroutine that runs Remember uses the rest.
 	voters      []string
@@ -140,6 +143,22 @@ func (p *Peers) NameOf(serverID string) string {
 // Alone reports whether gossip shows no other living agent.
 func (p *Peers) Alone() bool { return len(p.living()) == 0 }
 
+// Steady returns for how long gossip has shown no start or stop of a voter or standby, at most since this agent's start.
+func (p *Peers) Steady() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var servers uint64
+	for _, m := range p.cfg.Gossip.Members() {
+		if !m.Dead && m.MayRunRaft() {
+			servers += m.Incarnation + uint64(len(m.ServerID)) // a starting agent publishes its id last
+		}
+	}
+	if servers != p.servers || p.serversSince.IsZero() {
+		p.servers, p.serversSince = servers, time.Now()
+	}
+	return time.Since(p.serversSince)
+}
+
 // living returns the other agents that gossip shows as alive.
 func (p *Peers) living() []Member {
 	return slices.DeleteFunc(slices.Clone(p.cfg.Gossip.Members()), func(m Member) bool { return m.Dead || m.Address == p.cfg.Address })
@@ -155,6 +174,7 @@ func (p *Peers) ours(clusterID string) bool {
 func (p *Peers) Remember(ctx context.Context) error {
 	for ctx.Err() == nil {
 		changed := p.cfg.Gossip.Changed()
+		p.Steady() // notes the time of a change
 		if p.unread {
 			p.reload()
 		}

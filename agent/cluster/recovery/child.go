@@ -21,20 +21,38 @@ const watchInterval = 2 * time.Second
 // its own. When restarted, the agent waits without starting Raft.
 var ErrHeldBack = errors.New("the voters of this cluster were lost, and another cluster was made from its state")
 
+// AwaitsLeases says for how long a restore or recovery on this agent still waits for the old leases, or returns nil.
+func (r *Recovery) AwaitsLeases() *finding.Finding {
+	row, left := finding.RecoveryWait, r.record().Wait
+	if left == 0 {
+		row = finding.RecoveryUnderWay
+	}
+	if end := time.Duration(r.waitEnd.Load()); end != 0 {
+		left = max(end-r.cfg.Clock(), time.Second)
+	} else if left == 0 {
+		return nil
+	}
+	return row.New(finding.Values{"left": left.Round(time.Second)})
+}
+
 // Doing returns what this agent waits for, or else what an administrator must decide, or else nil.
 func (r *Recovery) Doing() *finding.Finding {
-	if r.record().Wait > 0 {
-		return finding.RecoveryWait.New(nil)
-	}
-	if begun := r.record().Begun; begun != "" && len(r.places(begun)) > 0 {
+	rec := r.record()
+	if rec.Wait == 0 && rec.Begun != "" && len(r.places(rec.Begun)) > 0 {
+		if r.begins.Load() {
+			return finding.RecoverySwitch.New(nil)
+		}
 		return finding.RecoveryCutOff.New(nil)
 	}
-	if r.waits.Load() {
-		return finding.RecoveryUnderWay.New(nil)
+	if end := time.Duration(r.waitEnd.Load()); rec.Wait > 0 || end != 0 && r.cfg.Clock() < end {
+		return r.AwaitsLeases()
 	}
 	child := r.knownChild()
 	if child == "" || r.cfg.Reached() && !r.Stopped() {
 		return nil
+	}
+	if rec.Next != nil {
+		return finding.RecoverySwitch.New(nil)
 	}
 	return r.replacedBy(child)
 }
@@ -78,6 +96,8 @@ func (r *Recovery) awaitLastLease(ctx context.Context) error {
 		return nil
 	}
 	r.cfg.Log.Info("waiting for the old cluster's leases to expire before starting Raft", "left", wait)
+	r.waitEnd.Store(int64(r.cfg.Clock() + wait))
+	defer r.waitEnd.Store(0)
 	if !sleep.For(ctx, wait) {
 		return ctx.Err()
 	}

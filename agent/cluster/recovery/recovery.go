@@ -95,7 +95,7 @@ type Recovery struct {
 	writing chan struct{}
 	changed chan struct{} // signals that the record has changed
 	learned chan struct{} // wakes Obey
-	waits   atomic.Bool   // Recover is waiting for the old leases to expire
+	waitEnd atomic.Int64  // the Clock's reading at which the wait for the old leases ends; 0: none runs
 	begins  atomic.Bool   // this agent is creating a new cluster; reported in surveys
 	// withheld is true while this agent would run Raft, were it not for a child.
 	withheld atomic.Bool

@@ -42,6 +42,8 @@ func Outlook(s Situation) (found finding.List) {
 	}
 	agents := count(s.Servers, func(v Server) bool { return v.Role == Voter || v.usable() })
 	switch zone, voters := largestZone(later); {
+	case s.Settling && agents < s.Voters && len(s.with(Voter)) == 1: // as after a restore or recovery
+		found.Add(finding.OthersBecomeVoters.New(nil))
 	case agents == 2 && s.Voters > 2:
 		found.Add(finding.TwoHosts.New(nil))
 	case agents < s.Voters:

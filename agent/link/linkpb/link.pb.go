@@ -5672,7 +5672,9 @@ type TermAnswer struct {
 	// 0 if it has made none yet.
 	DiskDelayNanos uint64 `protobuf:"varint,13,opt,name=disk_delay_nanos,json=diskDelayNanos,proto3" json:"disk_delay_nanos,omitempty"`
 	// Set if the member would relay a connection to the leader.
-	Relay         *RelayOffer `protobuf:"bytes,14,opt,name=relay,proto3" json:"relay,omitempty"`
+	Relay *RelayOffer `protobuf:"bytes,14,opt,name=relay,proto3" json:"relay,omitempty"`
+	// Answers Term.election: for people, that a restore or recovery on this agent waits for the old leases.
+	Awaits        string `protobuf:"bytes,15,opt,name=awaits,proto3" json:"awaits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5803,6 +5805,13 @@ func (x *TermAnswer) GetRelay() *RelayOffer {
 		return x.Relay
 	}
 	return nil
+}
+
+func (x *TermAnswer) GetAwaits() string {
+	if x != nil {
+		return x.Awaits
+	}
+	return ""
 }
 
 // RelayOffer describes a member's own, direct link to the leader.
@@ -6969,7 +6978,7 @@ const file_agent_link_linkpb_link_proto_rawDesc = "" +
 	"\n" +
 	"successors\x18\x0f \x01(\v2\x1c.raftlock.link.v1.SuccessorsR\n" +
 	"successorsB\b\n" +
-	"\x06answer\"\xe6\x03\n" +
+	"\x06answer\"\xfe\x03\n" +
 	"\n" +
 	"TermAnswer\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1b\n" +
@@ -6986,7 +6995,8 @@ const file_agent_link_linkpb_link_proto_rawDesc = "" +
 	"\vunreachable\x18\v \x03(\tR\vunreachable\x12\x1a\n" +
 	"\belecting\x18\f \x01(\bR\belecting\x12(\n" +
 	"\x10disk_delay_nanos\x18\r \x01(\x04R\x0ediskDelayNanos\x122\n" +
-	"\x05relay\x18\x0e \x01(\v2\x1c.raftlock.link.v1.RelayOfferR\x05relay\"o\n" +
+	"\x05relay\x18\x0e \x01(\v2\x1c.raftlock.link.v1.RelayOfferR\x05relay\x12\x16\n" +
+	"\x06awaits\x18\x0f \x01(\tR\x06awaits\"o\n" +
 	"\n" +
 	"RelayOffer\x12%\n" +
 	"\x0eleader_address\x18\x01 \x01(\tR\rleaderAddress\x12\x12\n" +

@@ -55,6 +55,7 @@ type Tenant struct {
 
 	leader  atomic.Pointer[Leader]          // nil: there is no link
 	trouble atomic.Pointer[finding.Finding] // see Trouble
+	awaits  atomic.Pointer[news]            // see UnderWay
 	links   atomic.Uint32                   // how many links the leader has, as last heard
 	hint    namedLeader
 
@@ -81,6 +82,23 @@ func (t *Tenant) Leader() Leader {
 // Trouble says why the servers refuse this sidecar, or why they or their leader cannot be reached. Otherwise it
 // returns nil.
 func (t *Tenant) Trouble() *finding.Finding { return cmp.Or(t.trouble.Load(), t.hint.unreached()) }
+
+// news is what a server without a leader has said that it waits for. It is believed for newsAge, in which a search
+// asks each server again.
+type news struct {
+	text string
+	at   time.Time
+}
+
+const newsAge = 10 * time.Second
+
+// UnderWay says what the servers wait for, or returns nil.
+func (t *Tenant) UnderWay() *finding.Finding {
+	if n := t.awaits.Load(); n != nil && time.Since(n.at) < newsAge && t.Leader() == (Leader{}) {
+		return finding.UnderWay.Worded(n.text)
+	}
+	return nil
+}
 
 // Probe is a liveness check: it returns nil as soon as Run is idle.
 func (t *Tenant) Probe(ctx context.Context) error {

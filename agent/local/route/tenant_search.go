@@ -170,6 +170,9 @@ func (s *tenantSearch) note(a *attempt) (hint string) {
 	w := a.welcome
 	if w != nil {
 		s.unreached = 0
+		if text := w.Tenant.GetDetail(); text != "" && w.Refusal == linkpb.Welcome_REFUSAL_NOT_LEADER {
+			s.awaits.Store(&news{text, time.Now()})
+		}
 		if w.Refusal != linkpb.Welcome_REFUSAL_NOT_LEADER {
 			s.hint.forget()
 		} else if s.hint.named(w.LeaderAddress, unreachedAfter+s.spread()) { // a new leader may be busy with logins

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/link/linkpb"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/finding"
 )
 
 // TransferLeader makes another voter the leader, and waits until this agent is connected to it.
@@ -66,10 +67,10 @@ func findVoter(members *linkpb.MembersAnswer, name string) (id string, err error
 	}
 	var names []string
 	for _, m := range voters {
-		if (name == m.Name || name == m.ServerId) && (id == "" || !m.Silent) { // a wiped host's old server has its name too
+		if (name == m.Name || isID(name, m.ServerId)) && (id == "" || !m.Silent) { // a wiped host's old server has its name too
 			id = m.ServerId
 		}
-		names = append(names, cmp.Or(m.Name, m.ServerId))
+		names = append(names, finding.Called(m.Name, m.ServerId))
 	}
 	if id == "" {
 		slices.Sort(names)

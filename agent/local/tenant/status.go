@@ -43,11 +43,11 @@ func (s *Sidecar) Started() bool {
 // Describe implements service.Tenant.
 func (s *Sidecar) Describe(ctx context.Context, to *api.StatusResponse) {
 	leader, me := s.router.Leader(), s.identity.Load()
-	to.LeaderId, to.LeaderName, to.Term = leader.ServerID, leader.ServerID, leader.Term // a tenant learns no names of servers
+	to.LeaderId, to.LeaderName, to.Term = leader.ServerID, leader.Address, leader.Term // a tenant learns no names of servers
 	to.Nodes = []*api.Node{{Name: me.Agent, Role: api.Node_ROLE_TENANT, Alive: true, Version: to.Version}}
 	to.HasQuorum = to.HasQuorum && leader != (route.Leader{})
 	use := s.use(ctx, false)
-	report.Add(to, s.problems(use)...)
+	report.Add(to, append(s.problems(use), s.router.UnderWay())...)
 	if me.Tenant != "" {
 		to.OwnTenant = &api.OwnTenant{
 			Name: me.Tenant, Prefix: string(me.prefix), Prefixes: me.Prefixes, TokenExpiresUnixSeconds: me.Expires,

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlock/raftlock/internal/finding"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
 
@@ -19,7 +20,7 @@ func newMembers(g *global) *cobra.Command {
 		Short: "List the agents of the cluster",
 		Long: `Works without a quorum. Each column is one word, or "-" if unknown. Zones (if set),
 versions (if they differ), --prefer-leader and machines (if set) come last.
---json prints an array. With --tenant it uses --admin-socket, and otherwise --socket.`,
+--json prints an array, with the whole ids. With --tenant it uses --admin-socket, and otherwise --socket.`,
 		SuggestFor: []string{"nodes", "agents", "peers"},
 		Example: `  raftlock members
   raftlock members --json | jq -r '.[] | select(.alive | not) | .name'`,
@@ -60,8 +61,8 @@ func printMembers(w io.Writer, nodes []raftlock.Node) error {
 		if n.Alive {
 			alive = "yes"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s", plain(n.Name), n.Role, leader,
-			cmp.Or(plain(n.Address), "-"), alive, cmp.Or(plain(n.ServerID), "-"))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s", plain(finding.Called(n.Name, n.ServerID)), n.Role, leader,
+			cmp.Or(plain(n.Address), "-"), alive, shortID(n))
 		printColumns(t, more, &n)
 	}
 	return t.Flush()

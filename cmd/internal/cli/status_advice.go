@@ -91,7 +91,7 @@ func apart(s raftlock.Status) []string {
 	switch {
 	case len(others) > 0:
 		return []string{finding.Sentence(finding.Outsiders.New(finding.Values{"agents": strings.Join(others, ", ")}))}
-	case s.ClusterID == "" && len(s.Nodes) == 1 && !betweenHosts(s.Nodes):
+	case s.ClusterID == "" && len(s.Nodes) == 1 && !betweenHosts(s.Nodes) && len(unexplained(s, finding.List{finding.AloneOnLoopback.New(nil)})) > 0:
 		return []string{finding.Sentence(finding.AloneOnLoopback.New(nil))}
 	}
 	return nil

@@ -17,7 +17,7 @@ func reportTenant(w io.Writer, s raftlock.Status, v summary) error {
 	_, err := fmt.Fprintf(w, "healthy:  %s\nleader:   %s\nagent:    %s, tenant, version %s\nsessions: %d here, with %s and %s\n%s%s",
 		plain(v.text), leaderText(s), plain(s.Agent), plain(cmp.Or(s.Version, "not known")),
 		s.Sessions, counted(s.Holds, "hold", "holds"), counted(s.Waits, "wait", "waits"), backlogLine(s)+ownTenantLines(s.Tenant, s.TenantRefusals),
-		titled("kernel:", s.KernelLimits)+titled("warning:", s.Warnings))
+		titled("kernel:", s.KernelLimits)+titled("outlook:", s.Outlook)+titled("warning:", s.Warnings))
 	return err
 }
 

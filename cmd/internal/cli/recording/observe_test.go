@@ -117,8 +117,9 @@ var byChance = []struct {
 	with    string
 }{
 	{regexp.MustCompile(`\b[0-9a-f]{16,}(-\d+-[0-9a-f]+)?\b`), "ID"},
+	{regexp.MustCompile(`([ (])[0-9a-f]{8}\b`), "${1}ID"},
 	{regexp.MustCompile(`(term |"(term|state_bytes|state_max_bytes|memory_bytes)":)\d+`), "${1}N"},
-	{regexp.MustCompile(`\b\d+[sm]\b`), "TIME"},
+	{regexp.MustCompile(`\b(\d+[hms])+\b`), "TIME"},
 	{regexp.MustCompile(`(a write takes )\d+ms`), "${1}TIME"},
 	{regexp.MustCompile(` +ID\b`), " ID"},
 	{regexp.MustCompile(`\bID +`), "ID "},

@@ -44,6 +44,12 @@ type world struct {
 
 	// These are the settings of the tenant's sidecar.
 	token, prefix atomic.Value
+	// brokenStandby keeps c1 from opening its Raft stores.
+	brokenStandby atomic.Bool
+	// saved is a backup of an earlier cluster.
+	saved []byte
+	// recovered gets the id of the cluster that a recovery in the background has made.
+	recovered chan string
 }
 
 // host has what the daemon adds to an agent on a real host.
@@ -54,6 +60,14 @@ type host struct {
 }
 
 func newWorld(t *testing.T, withTenant bool) *world {
+	w := startWorld(t, withTenant)
+	w.Candidates[0].Host.PowerOff()
+	w.awaitFirstLeader()
+	return w
+}
+
+// startWorld starts all agents, c1 too, and returns at once.
+func startWorld(t *testing.T, withTenant bool) *world {
 	w := &world{t: t, hosts: make(map[string]*host)}
 	w.token.Store(teamToken)
 	w.prefix.Store("team/")
@@ -64,10 +78,12 @@ func newWorld(t *testing.T, withTenant bool) *world {
 	}
 	w.Cluster = sim.NewCluster(sim.New(t, 1), cfg)
 	w.StopChecking()
-	w.Candidates[0].Host.PowerOff()
+	return w
+}
+
+func (w *world) awaitFirstLeader() {
 	w.Wait(5*time.Minute, "v1 as the leader", func() bool { return w.Leader() == w.Voters[0] })
 	time.Sleep(settle)
-	return w
 }
 
 func tenantsFile(memory string) string {
@@ -97,7 +113,7 @@ func (w *world) host(name string) *host {
 func (w *world) configureAgent(cfg *agent.Config) {
 	h := w.host(cfg.Name)
 	cfg.Software, cfg.Joins, cfg.Metrics = version, true, h.telemetry.Instruments()
-	if cfg.Name == "c1" {
+	if cfg.Name == "c1" && w.brokenStandby.Load() {
 		cfg.Open = func() (*hraft.Stores, error) { return nil, errors.New("open raft.db: permission denied") }
 	}
 	h.connectAgent(cfg)
@@ -216,6 +232,7 @@ func (w *world) isolate(m *sim.Member) {
 // addBrokenStandby starts c1, which cannot open its Raft stores, and waits until the leader has added it.
 func (w *world) addBrokenStandby() *sim.Member {
 	m := w.Candidates[0]
+	w.brokenStandby.Store(true)
 	m.Host.Restart()
 	w.Wait(time.Minute, "Raft server that cannot start", func() bool { return strings.Contains(report.Doing(m.Agent().Problems()), "raft.db") })
 	return m
