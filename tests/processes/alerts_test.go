@@ -77,7 +77,7 @@ func TestAlertsForFirewalls(t *testing.T) {
 		whoeverLeads(t, r.leader, r.voters[1], "status at the voter", func(leader, _ *agent) error {
 			return r.voters[0].saysNow(t, "healthy:  no: ", "cannot connect to the leader "+leader.Name+" at "+peerPort(leader))
 		})
-		forwarder.says(t, "healthy:  no: no quorum is reachable from this host; this agent gets no answer from agent1 at "+peerPort(c.agents[0]))
+		forwarder.says(t, "healthy:  no: no quorum is reachable from this host; cannot ask the voters; this agent gets no answer from agent1 at "+peerPort(c.agents[0]))
 		r.leader.says(t, r.voters[0].Name+" answers the leader, but has no connection to it")
 		liftVoter()
 		liftForwarder()
