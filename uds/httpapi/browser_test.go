@@ -310,15 +310,22 @@ func (c crowded) look(_ *testing.T, p *browser.Page) {
 	p.Sees("#rows", "ann on n1, pid 1\nshared, session 00")
 	p.Sees("#rows", "ann on n1, pid 112\nshared, session 0b")
 	p.Sees("#rows .since", "not known")
+	c.record(&api.Change{What: api.Change_WHAT_TAKEN, Lock: "job/01", Holder: c.locks(2)[0].HeldBy[1], Mode: api.Mode_MODE_SHARED})
 	c.news <- &api.Change{What: api.Change_WHAT_REVOKED, Lock: "job/01", Holder: c.locks(1)[0].Holder, Mode: api.Mode_MODE_SHARED}
 	p.Sees("#rows .row:nth-child(1)", "revoked")
 	p.Sees("#waits", "pid 1, shared, revoked")
 	p.Until(`document.querySelector("#rows .row:nth-child(2) .revoked").hidden`)
 
+	// The revocation is no longer among the last changes when the page is loaded again.
+	for range pastMax {
+		c.record(taken("other", 99, 0))
+	}
 	p.ClickOn("#waits a")
 	p.Sees("#waits", "pid 7, shared")
 	p.Until(`document.querySelectorAll("#waits .holder").length === 7 && document.querySelectorAll("#rows .row").length === 7`)
-	p.Sees("#rows .row:nth-child(1)", "revoked") // from the history
+	p.Sees("#rows .row:nth-child(1)", "revoked") // from the lock's history
+	p.Sees("#rows .row:nth-child(2) .since", "12:00:01")
+	p.Sees("#waits", "pid 1, shared, revoked")
 
 	search(p, "job/13")
 	p.Sees("#waits", "writer 13")

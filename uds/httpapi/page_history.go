@@ -11,8 +11,12 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 )
 
-// pastMax is how many changes the page shows.
-const pastMax = 30
+const (
+	// pastMax is how many changes the page shows.
+	pastMax = 30
+	// lockPastMax is how many changes of one lock it reads, for the times and revocations of its holds.
+	lockPastMax = 1000
+)
 
 // pagePast is the answer of /page/history: the newest changes first. Unless it is Full, there were no
 // others after Since.
@@ -30,7 +34,7 @@ type pastChange struct {
 	Kept bool `json:"kept,omitempty"`
 }
 
-// pageHistory answers with the last changes up to an event of /events.
+// pageHistory answers with the last changes up to an event of /events: of one lock, or else of all.
 func (h *Handler) pageHistory(w http.ResponseWriter, r *http.Request) {
 	id := r.URL.Query().Get("up_to")
 	upTo, err := positionOf(id)
@@ -38,8 +42,11 @@ func (h *Handler) pageHistory(w http.ResponseWriter, r *http.Request) {
 		refuse(w, invalid("up_to: %s is not the id of an event, such as 1042-3", quoted(id)))
 		return
 	}
-	s := &pastStream{ServerStream: &eventStream{ctx: r.Context()}, past: pagePast{Since: h.c.Now(), Changes: []pastChange{}}}
-	if err := h.c.API.Watch(&api.WatchRequest{After: upTo, History: true}, s); err != nil && !s.enough {
+	s := &pastStream{ServerStream: &eventStream{ctx: r.Context()}, limit: pastMax, past: pagePast{Since: h.c.Now(), Changes: []pastChange{}}}
+	if s.lock = r.URL.Query().Get("lock"); s.lock != "" {
+		s.limit = lockPastMax
+	}
+	if err := h.c.API.Watch(&api.WatchRequest{Prefix: s.lock, After: upTo, History: true}, s); err != nil && !s.enough {
 		refuse(w, err)
 		return
 	}
@@ -49,6 +56,8 @@ func (h *Handler) pageHistory(w http.ResponseWriter, r *http.Request) {
 // pastStream collects the answers of a watch that goes back.
 type pastStream struct {
 	grpc.ServerStream
+	lock   string // empty: all locks
+	limit  int
 	past   pagePast
 	enough bool // Send has ended the watch
 }
@@ -61,14 +70,17 @@ func (s *pastStream) Send(r *api.WatchResponse) error {
 	if since := r.GetSinceUnixNanos(); since != 0 {
 		s.past.Since = time.Unix(0, since)
 	}
-	for _, c := range r.Changes[:min(len(r.Changes), pastMax-len(s.past.Changes))] {
+	for _, c := range r.Changes {
+		if len(s.past.Changes) == s.limit || s.lock != "" && c.Lock != s.lock {
+			continue
+		}
 		past := pastChange{change: changeOf(c), Kept: c.GetHolder().GetProcess() == api.Process_PROCESS_GONE}
 		if c.UnixNanos != 0 {
 			past.Time = time.Unix(0, c.UnixNanos)
 		}
 		s.past.Changes = append(s.past.Changes, past)
 	}
-	s.past.Full = len(s.past.Changes) == pastMax
+	s.past.Full = len(s.past.Changes) == s.limit
 	if s.enough = s.past.Full || r.Missed; s.enough { // after Missed, the changes would not lead up to the event
 		return errEnough
 	}

@@ -72,6 +72,12 @@ func TestPageHistory(t *testing.T) {
 		t.Errorf("too many changes without times: %s", got)
 	}
 	mustJSON(t, get(&fake{stream: []*api.WatchResponse{{Missed: true}, {Changes: many}}}), `{"since":"2030-01-02T12:00:00Z","changes":[]}`)
+	c := config(&fake{stream: []*api.WatchResponse{{Changes: append(many, taken("ab", 2, 2))}}})
+	c.TCP, c.Latency = true, func() []Minute { return nil }
+	got = ask(c, http.MethodGet, "/page/history?up_to=7-1&lock=a", "", func(r *http.Request) { r.Host = "127.0.0.1:7951" }).Body.String()
+	if strings.Count(got, `"key":"a"`) != len(many) || strings.Contains(got, `"key":"ab"`) {
+		t.Errorf("the changes of one lock: %s", got)
+	}
 	if p := told(t, get(&fake{err: local(codes.Unavailable, api.Reason_REASON_NO_QUORUM, "no quorum")})); p.Reason != "NO_QUORUM" {
 		t.Errorf("during an outage: %+v", p)
 	}

@@ -33,6 +33,22 @@ function drawEvent(c) {
   return e;
 }
 
+// Reads the history of all locks or of one, and tells the holds what it says about them.
+async function askHistory(query) {
+  const answer = await ask(`page/history?${new URLSearchParams({ up_to: holds.lastId, ...query })}`);
+  for (const change of answer.changes.toReversed()) holds.recall(change, timeOf(change));
+  return answer;
+}
+
+// A list has no age for a shared hold, and says only of a lock's first holder whether it is revoked.
+// So this reads the history of such locks, once for each hold. It returns whether it has read any.
+export async function recall(some) {
+  const lacking = holds.current ? some.filter((hold) => !hold.recalled && (mode(hold) || !hold.since)) : [];
+  for (const lock of new Set(lacking.map((hold) => hold.key))) await askHistory({ lock });
+  for (const hold of lacking) hold.recalled = true;
+  return lacking.length > 0;
+}
+
 let past = null; // the last answer
 let upTo = null; // the id of its newest event
 
@@ -42,9 +58,8 @@ export async function drawEvents() {
   const id = holds.lastId;
   const fresh = holds.current && id !== upTo;
   if (fresh) {
-    past = await ask(`page/history?up_to=${id}`);
+    past = await askHistory();
     upTo = id;
-    for (const change of past.changes.toReversed()) holds.recall(change, timeOf(change));
   }
   if (!past) return false;
   fill($('events'), past.changes.map(drawEvent)); // also without new ones: after midnight, their times need a day

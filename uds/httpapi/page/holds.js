@@ -63,15 +63,19 @@ export class Holds {
     if (!holds.size) this.locks.delete(change.key);
   }
 
+  of(key) {
+    return [...(this.locks.get(key)?.values() ?? [])];
+  }
+
   // Returns the holds of a lock that a change, or a holder in a list, is about.
   about(key, other) {
-    return [...(this.locks.get(key)?.values() ?? [])].filter((hold) => same(hold, other));
+    return this.of(key).filter((hold) => same(hold, other));
   }
 
   // Records what a change in the history tells: when a hold began, or that it is revoked.
   recall(change, time) {
     for (const hold of this.about(change.key, change)) {
-      if (change.what === 'taken') Object.assign(hold, { since: time, revoked: hold.what === 'revoked' }); // by a later change
+      if (change.what === 'taken') Object.assign(hold, { since: time, recalled: true, revoked: hold.what === 'revoked' }); // by a later change
       if (change.what === 'revoked') hold.revoked = true;
     }
   }
@@ -87,7 +91,7 @@ export class Holds {
 
   // Returns the holds whose lock, holder, agent or token contain the text, sorted by lock.
   find(text) {
-    const all = [...this.locks.keys()].sort().flatMap((name) => [...this.locks.get(name).values()]);
+    const all = [...this.locks.keys()].sort().flatMap((name) => this.of(name));
     return text ? all.filter((hold) => finds(text, hold.key, withProcess(hold), session(hold) || '', hold.agent, hold.version)) : all;
   }
 }

@@ -2,7 +2,7 @@
 
 import { $, make, write, listen } from './dom.js';
 import { askPage, askWhole, holdersOf, holderCount } from './ask.js';
-import { drawEvents } from './events.js';
+import { drawEvents, recall } from './events.js';
 import { holds } from './holds.js';
 import { sought } from './search.js';
 import { withProcess, mode, session, listed, number, when } from './words.js';
@@ -49,7 +49,11 @@ async function describe(some, mark, query) {
 }
 
 // Only the rows in view need their ages, which take longer to read.
-export const describeShown = () => describe(shown, 'described', { people: true });
+export async function describeShown() {
+  const some = shown;
+  await describe(some, 'described', { people: true });
+  if (await recall(some)) drawSoon();
+}
 
 let lookedUp = false; // the search has the users, processes and programs
 

@@ -2,6 +2,7 @@
 
 import { $, make, fill } from './dom.js';
 import { askPage, askWhole, holdersOf, waitersOf, holderCount, unlisted } from './ask.js';
+import { recall } from './events.js';
 import { holds, same } from './holds.js';
 import { sought, finds, addressOf } from './search.js';
 import { withProcess, mode, listed, number, more } from './words.js';
@@ -18,6 +19,8 @@ let read = null;
 export async function askWaits() {
   read = await (sought() ? askAll() : askFirst());
   drawWaits();
+  const several = find(sought()).slice(0, locksMax).filter((lock) => holderCount(lock) > 1);
+  if (await recall(several.flatMap((lock) => holds.of(lock.key)))) drawWaits();
 }
 
 async function askFirst() {
