@@ -183,6 +183,8 @@ func (b busy) look(t *testing.T, p *browser.Page) {
 	b.news <- plain
 	search(p, "cho")
 	p.Sees("#waits", "cho on n2")
+	search(p, "job=<img")
+	p.Sees("#waits", "Metadata: job="+evil)
 	search(p, "orders/05555")
 	p.Sees("#rows", ", pid 812 ("+evil+")")
 	search(p, "uid:77")

@@ -63,6 +63,8 @@ function drawPeople(lock, noun, texts, count) {
   return [...all, rest];
 }
 
+const metadataOf = (lock) => listed(...Object.entries(lock.metadata).map(([name, value]) => `${name}=${value}`));
+
 function drawWait(lock) {
   const e = make('li');
   const queue = make('div', 'queue');
@@ -70,8 +72,8 @@ function drawWait(lock) {
     ...drawPeople(lock, 'holder', holdersOf(lock).map((h) => holderText(h, lock)), holderCount(lock)),
     ...drawPeople(lock, 'waiter', waitersOf(lock).map((w) => listed(withProcess(w), mode(w))), lock.waiters),
   );
-  const about = listed(...Object.entries(lock.metadata).map(([name, value]) => `${name} ${value}`));
-  e.append(make('div', 'lock', lock.key), queue, make('div', 'about', about && holderCount(lock) > 1 ? `Metadata of ${withProcess(lock)}: ${about}` : about));
+  const about = metadataOf(lock);
+  e.append(make('div', 'lock', lock.key), queue, make('div', 'about', about && `Metadata${holderCount(lock) > 1 ? ` of ${withProcess(lock)}` : ''}: ${about}`));
   return e;
 }
 
@@ -79,7 +81,7 @@ function drawWait(lock) {
 function find(text) {
   const people = (lock) => [...holdersOf(lock), ...waitersOf(lock)].flatMap((p) => [withProcess(p), p.agent, p.version]);
   const exact = (lock) => lock.key.toLowerCase() === text;
-  return read.locks.filter((lock) => finds(text, lock.key, ...people(lock))).sort((a, b) => exact(b) - exact(a));
+  return read.locks.filter((lock) => finds(text, lock.key, metadataOf(lock), ...people(lock))).sort((a, b) => exact(b) - exact(a));
 }
 
 // Says what the list leaves out, or why it is empty.
