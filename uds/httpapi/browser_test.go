@@ -205,6 +205,20 @@ func (b busy) look(t *testing.T, p *browser.Page) {
 	if asked != 0 {
 		t.Errorf("a search has asked for users %d more times", asked)
 	}
+
+	// After a new connection the search has to read the users again. Until then, it does not deny a match.
+	var none string
+	p.Read(`Promise.all([import("/page/holds.js"), import("/page/locks.js")]).then(([{ holds }, { drawLocks }]) => {
+		const { lastId } = holds;
+		const locks = new Map(holds.locks);
+		for (const what of ["missed", "current"]) holds.apply({ what }, lastId);
+		drawLocks();
+		holds.locks = locks;
+		return document.getElementById("none").textContent;
+	})`, &none)
+	if !strings.HasPrefix(none, "Looking for users") {
+		t.Errorf("after a new connection, the search says %q", none)
+	}
 	search(p, "")
 
 	// The end of a hold names its holder, because others may still hold the lock.

@@ -22,7 +22,7 @@ export class Holds {
     this.lastId = id;
     switch (change.what) {
       case 'missed':
-        this.locks.clear();
+        this.locks = new Map();
         this.current = false;
         break;
       case 'current':

@@ -55,13 +55,13 @@ export async function describeShown() {
   if (await recall(some)) drawSoon();
 }
 
-let lookedUp = false; // the search has the users, processes and programs
+let lookedUp = null; // the locks whose users, processes and programs the search has; a new connection has others
 
 export async function lookUp() {
-  const searching = Boolean(sought()) && holds.current;
-  if (searching) await describe(holds.find(''), 'searched', {});
-  if (searching !== lookedUp) drawSoon();
-  lookedUp = searching;
+  const locks = sought() && holds.current ? holds.locks : null;
+  if (locks) await describe(holds.find(''), 'searched', {});
+  if (locks !== lookedUp) drawSoon();
+  lookedUp = sought() ? locks : null;
 }
 
 // Reads the times of the latest changes. It fails while none arrive, so that the page says that it is old.
@@ -76,7 +76,7 @@ export function drawLocks() {
   found = holds.find(sought());
   $('locks').setAttribute('aria-rowcount', found.length + 1);
   write($('locks-title'), `Locks that are held: ${number(holds.locks.size)}`);
-  const searching = sought() && !lookedUp;
+  const searching = sought() && lookedUp !== holds.locks;
   $('none').hidden = found.length > 0 && !searching;
   write($('none'), searching ? 'Looking for users and programs…' : sought() ? 'No held lock matches.' : 'Nobody holds a lock.');
   drawRows();
