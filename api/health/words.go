@@ -2,6 +2,7 @@ package health
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
@@ -62,8 +63,15 @@ func summary(s *api.StatusResponse, v Verdict) finding.List {
 
 // unreachable says what an agent does not reach. The cluster may work without that agent.
 func unreachable(s *api.StatusResponse) (words finding.List) {
-	elects := slices.ContainsFunc(s.Findings, func(f *finding.Finding) bool { return f.Values["answering"] != "" }) // newer than Reach
-	switch gone, noQuorum := list(voters(s, isMissing)), s.Reach == api.Reason_REASON_NO_QUORUM && !elects; {
+	gone, noQuorum := list(voters(s, isMissing)), s.Reach == api.Reason_REASON_NO_QUORUM
+	for _, f := range s.Findings {
+		if answering := f.Values["answering"]; answering != "" { // this count is newer than Reach and gossip
+			if noQuorum = false; answering != strconv.Itoa(len(voters(s, (*api.Node).GetAlive))) {
+				gone = ""
+			}
+		}
+	}
+	switch {
 	case noQuorum && gone == "":
 		words.Add(finding.NoQuorum.New(nil))
 	case noQuorum:
