@@ -46,8 +46,8 @@ func (a *Agent) whyApart(host finding.List) *finding.Finding {
 // whyAlone returns what is known about why this agent sees no other, or nil.
 func (a *Agent) whyAlone(host finding.List) *finding.Finding {
 	cause := cmp.Or(a.whyApart(host), finding.JoinFailed.From(host))
-	if finding.IsGuess(cause) && a.justStarted() {
-		return finding.JoinFailed.Worded(cause.Text)
+	if a.justStarted() {
+		return finding.WithoutGuess(cause)
 	}
 	return cause
 }

@@ -6,28 +6,25 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/cluster/membership"
 	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/finding/report"
 )
 
-const (
-	// survivorAfter is how long a restarted member must run without a quorum before it counts as started.
-	survivorAfter = 30 * time.Second
-	// usualTime is how long agents may need to find each other after a start, a stop or an election. The status
-	// guesses no cause until then.
-	usualTime = 10 * time.Second
-)
+// survivorAfter is how long a restarted member must run without a quorum before it counts as started.
+const survivorAfter = 30 * time.Second
 
 // justStarted reports whether this agent is in its usual time, and has reached no leader yet.
 func (a *Agent) justStarted() bool {
-	return a.cfg.Clock()-a.startedAt < usualTime && a.router.LastAnswered().ServerID == ""
+	return a.cfg.Clock()-a.startedAt < membership.UsualTime && a.router.LastAnswered().ServerID == ""
 }
 
 // settling reports whether a voter or standby has just started or stopped, or this agent has just found a leader.
+// The status guesses no cause meanwhile.
 func (a *Agent) settling() bool {
-	return a.peers.Steady() < usualTime || a.leaderReached() != "" && a.Sessions().ReachAge() < usualTime
+	return a.peers.Settling() || a.leaderReached() != "" && a.Sessions().ReachAge() < membership.UsualTime
 }
 
 // Problems returns what this agent is waiting for, and what is wrong with it. It asks no other agent.

@@ -71,7 +71,9 @@ func (a *Agent) Survey(ctx context.Context, leader string) (members *linkpb.Memb
 	causes.Add(a.tenantProblems(members)...)
 	causes.Add(gossip, finding.CAExpires.From(host))
 	if a.settling() {
-		causes = slices.DeleteFunc(causes, finding.IsGuess)
+		for i, f := range causes {
+			causes[i] = finding.WithoutGuess(f)
+		}
 	}
 	explained := finding.UnderWay.In(causes) || obstacle != nil || a.recovery.Doing() != nil
 	if a.justStarted() && a.bootstrap.ClusterID() != "" && a.leaderReached() == "" && !explained {
@@ -212,7 +214,10 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, li
 	}
 	causes = a.whyNoAnswer(blocked, failures, a.settling())
 	if len(blocked) > 0 && len(members.Servers) == 0 { // without a member list, no voter is known to be down
-		return nil, cmp.Or(finding.VotersUnreachable.Worded(awaits), finding.Because(finding.VotersUnreachable.New(nil), causes...))
+		if awaits != "" { // that explains all but a refused key or certificate
+			return nil, finding.Because(finding.VotersUnreachable.Worded(awaits), finding.ForeignTarget.From(causes))
+		}
+		return nil, finding.Because(finding.VotersUnreachable.New(nil), causes...)
 	}
 	if !finding.RecoveryWait.Is(a.recovery.Doing()) {
 		causes.Add(finding.UnderWay.Worded(awaits))
@@ -223,10 +228,7 @@ func (a *Agent) askVoters(ctx context.Context, members *linkpb.MembersAnswer, li
 			obstacle = finding.LeaderFails.New(finding.Values{"agent": name, "address": at, "error": link.Cause(failures[at])})
 		}
 	} else if id == "" && a.Sessions().ReachAge() < electionOverdue {
-		// The status counts a voter as there only if gossip hears it too.
-		if !slices.ContainsFunc(members.Servers, func(m *linkpb.RaftServer) bool { return m.Voter && !m.Silent && !a.aliveInGossip(m.ServerId) }) {
-			causes.Add(election(finding.Electing, members.Servers))
-		}
+		causes.Add(election(finding.Electing, members.Servers))
 	} else if id == "" {
 		if obstacle = election(finding.ElectionStuck, members.Servers); a.settling() { // the time went by without a majority
 			obstacle = election(finding.ElectionLate, members.Servers)

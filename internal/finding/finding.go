@@ -118,10 +118,14 @@ func (r *Row) From(list List) *Finding {
 	return nil
 }
 
-// IsGuess reports whether f has a cure, although a start, a stop or an election causes it for a moment too. f may be nil.
-func IsGuess(f *Finding) bool {
+// WithoutGuess returns f without its cure, if a start, a stop or an election can cause f for a moment. f may be nil.
+func WithoutGuess(f *Finding) *Finding {
 	guesses := []*Row{SilentMember, UnlinkedMember, UnheardMember, JoinTimedOut}
-	return slices.ContainsFunc(guesses, func(r *Row) bool { return r.Is(f) && r.Cure == f.Cure })
+	if slices.ContainsFunc(guesses, func(r *Row) bool { return r.Is(f) && r.Cure == f.Cure }) {
+		f = proto.CloneOf(f)
+		f.Cure = ""
+	}
+	return f
 }
 
 // Sentence joins the texts and the cures of those findings that are not nil.

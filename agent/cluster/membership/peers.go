@@ -66,11 +66,11 @@ type PeersConfig struct {
 type Peers struct {
 	cfg PeersConfig
 
-	mu    sync.Mutex // guards the next three; the slice itself never changes
+	mu    sync.Mutex // guards the next four; the slice itself never changes
 	known []remembered
-	// servers is a checksum of the voters and standbys that run, and serversSince is when it last changed.
-	servers      uint64
-	serversSince time.Time
+	// servers is a checksum of the voters and standbys that run. firstChange and lastChange frame its latest run of changes.
+	servers                 uint64
+	firstChange, lastChange time.Time
 
 	// Only the goroutine that runs Remember uses the rest.
 	voters      []string
@@ -143,8 +143,12 @@ func (p *Peers) NameOf(serverID string) string {
 // Alone reports whether gossip shows no other living agent.
 func (p *Peers) Alone() bool { return len(p.living()) == 0 }
 
-// Steady returns for how long gossip has shown no start or stop of a voter or standby, at most since this agent's start.
-func (p *Peers) Steady() time.Duration {
+// UsualTime is how long agents may need to find each other after a start, a stop or an election.
+const UsualTime = 10 * time.Second
+
+// Settling reports whether this agent, a voter or a standby has started or stopped within UsualTime. Changes that follow
+// each other so closely count only for a minute, because a crash loop never settles.
+func (p *Peers) Settling() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var servers uint64
@@ -153,10 +157,13 @@ func (p *Peers) Steady() time.Duration {
 			servers += m.Incarnation + uint64(len(m.ServerID)) // a starting agent publishes its id last
 		}
 	}
-	if servers != p.servers || p.serversSince.IsZero() {
-		p.servers, p.serversSince = servers, time.Now()
+	if servers != p.servers || p.lastChange.IsZero() {
+		if time.Since(p.lastChange) >= UsualTime {
+			p.firstChange = time.Now()
+		}
+		p.servers, p.lastChange = servers, time.Now()
 	}
-	return time.Since(p.serversSince)
+	return time.Since(p.lastChange) < UsualTime && time.Since(p.firstChange) < time.Minute
 }
 
 // living returns the other agents that gossip shows as alive.
@@ -174,7 +181,7 @@ func (p *Peers) ours(clusterID string) bool {
 func (p *Peers) Remember(ctx context.Context) error {
 	for ctx.Err() == nil {
 		changed := p.cfg.Gossip.Changed()
-		p.Steady() // notes the time of a change
+		p.Settling() // notes the time of a change
 		if p.unread {
 			p.reload()
 		}

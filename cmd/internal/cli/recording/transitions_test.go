@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/cluster/recovery"
 	"github.com/raftlock/raftlock/agent/local/service"
+	"github.com/raftlock/raftlock/api/health"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/tests/sim"
@@ -120,6 +121,13 @@ func TestCureComesWhenATransitionIsOverdueOrAFaultIsProven(t *testing.T) {
 			w.host("v2").board.Set(finding.AddressLost, finding.AddressLost.New(finding.Values{"address": "10.0.0.2"}))
 			w.restore(w.backup())
 		}, "v2", `healthy: +no: no quorum.*set --bind`, atOnce},
+		{"a key is refused in a restore", nil, func(w *world) {
+			w.refusesKey.Store("v2")
+			w.cut(func(f *sim.Frame) bool {
+				return f.From == "f1" && f.To == "v2" && strings.HasPrefix(f.Kind, "ask/term")
+			})
+			w.restore(w.backup())
+		}, "f1", `old leases.*no connection to v2.*no key in common`, atOnce},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			all := sampleDuring(t, c.prepare, func(w *world) {
@@ -135,17 +143,73 @@ func TestCureComesWhenATransitionIsOverdueOrAFaultIsProven(t *testing.T) {
 
 func TestVoterThatAnswersIsThereInAStuckElection(t *testing.T) {
 	all := sampleDuring(t, nil, func(w *world) {
-		w.W.OnFrame(func(f *sim.Frame) sim.Action {
-			if strings.HasPrefix(f.Kind, "raft/") {
-				return sim.Cut
-			}
-			return sim.Deliver
-		})
+		w.cut(func(f *sim.Frame) bool { return strings.HasPrefix(f.Kind, "raft/") })
 		w.Pool.Hide(w.Voters[1].Host, w.Voters[2].Host, true)
 		time.Sleep(2 * settle)
 	})
-	if s := first(t, all, "v2", `3 of 3 voters answer, but elect no leader`); !strings.Contains(s.text, "3 there") {
+	s := first(t, all, "v2", `3 of 3 voters answer, but elect no leader`)
+	if !strings.Contains(s.text, "3 there") || strings.Contains(s.text, "missing") {
 		t.Errorf("the counts disagree: %s", s)
+	}
+	if v := health.Of(s.status); !v.Has(health.VoterMissing) {
+		t.Errorf("gossip misses v3, but the verdict is %v", v)
+	}
+}
+
+func TestCrashLoopHidesNoFault(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		cut        func(*sim.Frame) bool
+		fact, cure string
+	}{
+		{"a closed port", func(f *sim.Frame) bool { return f.To == "v3" || f.From == "v3" }, `the leader gets no answer from v3`, `from v3.*firewall`},
+		{"a stuck election", func(f *sim.Frame) bool { return strings.HasPrefix(f.Kind, "raft/") }, `3 of 3 voters answer`, `but elect no leader`},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			all := sampleDuring(t, nil, func(w *world) {
+				w.cut(c.cut)
+				for range 14 {
+					w.restart(w.Candidates[0])
+					time.Sleep(3 * time.Second)
+				}
+			})
+			if s := first(t, all, "v2", c.fact); s.at > 10*time.Second {
+				t.Errorf("the fault is first named on %s", s)
+			}
+			first(t, all, "v2", c.cure)
+		})
+	}
+}
+
+func TestWaitIsNoLongerToldWhenItHasEnded(t *testing.T) {
+	for _, c := range []transition{
+		{name: "the host of a restore dies", hosts: "v2 c1 f1 t1", change: func(w *world) {
+			w.beginRestore(w.backup())
+			time.Sleep(settle / 2)
+			w.Voters[0].Host.PowerOff()
+		}},
+		{name: "a recovery is interrupted", hosts: "v1 c1 f1", change: func(w *world) {
+			w.loseVoters()
+			ctx, cancel := context.WithTimeout(context.Background(), settle/2)
+			defer cancel()
+			_, _ = w.bestSurvivor().Agent().Recovery().Recover(ctx, recovery.Options{}) // it is interrupted
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			all := sampleDuring(t, nil, func(w *world) {
+				c.change(w)
+				time.Sleep(settle)
+			})
+			for host := range strings.FieldsSeq(c.hosts) {
+				first(t, all, host, `waiting for old leases`)
+			}
+			end := all[len(all)-1].at
+			for _, s := range all {
+				if s.at > end-settle/4 && strings.Contains(c.hosts, s.host) && strings.Contains(s.text, "old leases") {
+					t.Fatalf("nothing waits any more on %s", s)
+				}
+			}
+		})
 	}
 }
 
@@ -166,6 +230,16 @@ func (w *world) restart(m *sim.Member) {
 	m.Host.Crash()
 	time.Sleep(2 * time.Second)
 	m.Host.Restart()
+}
+
+// cut breaks each connection on which such a frame travels.
+func (w *world) cut(is func(*sim.Frame) bool) {
+	w.W.OnFrame(func(f *sim.Frame) sim.Action {
+		if is(f) {
+			return sim.Cut
+		}
+		return sim.Deliver
+	})
 }
 
 func (w *world) stopAll() {
@@ -217,19 +291,26 @@ func (w *world) rebuild() {
 }
 
 // restore restores a backup on v1, and returns when the new cluster has a leader.
-func (w *world) restore(backup []byte) {
+func (w *world) restore(backup []byte) { w.awaitCluster(w.beginRestore(backup)) }
+
+func (w *world) beginRestore(backup []byte) (clusterID string) {
 	result, err := w.Voters[0].Agent().Recovery().Restore(context.Background(), bytes.NewReader(backup), recovery.Options{})
 	must(w.t, err)
-	w.awaitCluster(result.ClusterID)
+	return result.ClusterID
+}
+
+// bestSurvivor returns the one of v1 and c1 that has the newer state.
+func (w *world) bestSurvivor() *sim.Member {
+	if report, _ := w.Voters[0].Agent().Recovery().Look(context.Background(), recovery.Options{}); report.Best().Here {
+		return w.Voters[0]
+	}
+	return w.Candidates[0]
 }
 
 // beginUsualRecovery leaves only v1 of the voters, and returns when a recovery waits for the old leases.
 func (w *world) beginUsualRecovery() {
 	w.loseVoters()
-	m := w.Voters[0]
-	if report, _ := m.Agent().Recovery().Look(context.Background(), recovery.Options{}); !report.Best().Here {
-		m = w.Candidates[0]
-	}
+	m := w.bestSurvivor()
 	w.recovered = make(chan string, 1)
 	go func() {
 		defer close(w.recovered)

@@ -46,6 +46,8 @@ type world struct {
 	token, prefix atomic.Value
 	// brokenStandby keeps c1 from opening its Raft stores.
 	brokenStandby atomic.Bool
+	// refusesKey is the name of a host whose key f1 takes for another cluster's, if it cannot connect to it.
+	refusesKey atomic.Value
 	// saved is a backup of an earlier cluster.
 	saved []byte
 	// recovered gets the id of the cluster that a recovery in the background has made.
@@ -115,6 +117,14 @@ func (w *world) configureAgent(cfg *agent.Config) {
 	cfg.Software, cfg.Joins, cfg.Metrics = version, true, h.telemetry.Instruments()
 	if cfg.Name == "c1" && w.brokenStandby.Load() {
 		cfg.Open = func() (*hraft.Stores, error) { return nil, errors.New("open raft.db: permission denied") }
+	}
+	if host, ok := w.refusesKey.Load().(string); ok && cfg.Name == "f1" {
+		cfg.DialProblem = func(address string) string {
+			if strings.HasPrefix(address, host+":") {
+				return "no key in common"
+			}
+			return ""
+		}
 	}
 	h.connectAgent(cfg)
 	h.config.Store(cfg)
