@@ -27,7 +27,7 @@ var sections = []struct {
 	{Problem, "Problems", "The status says `healthy: no` with the first of these that the agent has. Further ones can appear as warnings."},
 	{Starting, "Not ready", "Locks work, but do not stop another agent yet."},
 	{Fault, "Faults", "The status says `degraded`."},
-	{Outlook, "Outlook", "These name a cause, or a change that is planned. By themselves they change no exit status, probe or alert."},
+	{Outlook, "Outlook", "These name a cause, or a change that is planned or under way. By themselves they change no exit status, probe or alert."},
 	{Warning, "Warnings", "These risks last until you act. They change no exit status, probe or alert."},
 }
 

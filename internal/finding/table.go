@@ -389,10 +389,10 @@ var (
 		"lower it to {limit} or less")
 	LowExpect = row(Row{
 		Code: "low_expect", Severity: Warning, Manual: "docs/hosts.md#set-the-number-of-voters",
-		Text: "this agent has expect: {expect}, but the cluster is to have {voters} voters, so hosts that lose their disks could start a second cluster",
-		Cure: "on every host, set expect: {wanted} and name {wanted} voters in initial (with Helm: voters={wanted}); see {manual}",
+		Text: "this agent is set up for a cluster of {expect}, but the cluster is to have {voters} voters, so hosts that lose their disks could start a second cluster",
+		Cure: "on every host, name {wanted} voters in initial, and raise expect if you have set it (with Helm: voters={wanted}); see {manual}",
 	})
-	LowExpectJoinOnly = LowExpect.or("this agent has expect: {expect}, but the cluster is to have {voters} voters, "+
+	LowExpectJoinOnly = LowExpect.or("this agent is set up for a cluster of {expect}, but the cluster is to have {voters} voters, "+
 		"so recover --empty or a new founding would make a cluster with too few", LowExpect.Cure)
 	VersionDue = row(Row{
 		Code: "version_pending", Severity: Outlook, Manual: "docs/upgrade.md#finish-an-upgrade",

@@ -105,10 +105,10 @@ func TestExpectWarning(t *testing.T) {
 		voters int
 		want   string
 	}{
-		{Config{Expect: 1}, 3, "set expect: 3 "},
-		{Config{Expect: 3}, 5, "set expect: 5 "},
+		{Config{Expect: 1}, 3, "name 3 voters in initial"},
+		{Config{Expect: 3}, 5, "name 5 voters in initial"},
 		{Config{Expect: 3, JoinOnly: true}, 5, "so recover --empty or a new founding "},
-		{Config{Expect: 3}, 7, "set expect: 5 "},
+		{Config{Expect: 3}, 7, "name 5 voters in initial"},
 		{Config{Expect: 5}, 7, ""},
 		{Config{Expect: 3}, 3, ""},
 		{Config{Expect: 5}, 3, ""},
