@@ -4,7 +4,6 @@ package cli
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/raftlock/raftlock/api/health"
 	"github.com/raftlock/raftlock/internal/finding"
@@ -85,12 +84,9 @@ func apart(s raftlock.Status) []string {
 			others = append(others, n.Name)
 		}
 	}
-	if len(others) > agentsNamed {
-		others = append(others[:agentsNamed], "and others")
-	}
 	switch {
 	case len(others) > 0:
-		return []string{finding.Sentence(finding.Outsiders.New(finding.Values{"agents": strings.Join(others, ", ")}))}
+		return []string{finding.Sentence(finding.Outsiders.New(finding.Values{"agents": finding.Some(others, agentsNamed)}))}
 	case s.ClusterID == "" && len(s.Nodes) == 1 && !betweenHosts(s.Nodes) && len(unexplained(s, finding.List{finding.AloneOnLoopback.New(nil)})) > 0:
 		return []string{finding.Sentence(finding.AloneOnLoopback.New(nil))}
 	}
