@@ -92,7 +92,7 @@ func (r *Row) Worded(text string) *Finding {
 // Because returns a copy of f whose cure goes on with what its likely causes say. Those that are nil are left out.
 func Because(f *Finding, causes ...*Finding) *Finding {
 	f = proto.CloneOf(f)
-	f.Cure = join(f.Cure, Sentence(causes...))
+	f.Cure = Sentence(&Finding{Text: f.Cure, Cure: Sentence(causes...)})
 	return f
 }
 
@@ -129,14 +129,11 @@ func WithoutGuess(f *Finding) *Finding {
 }
 
 // Sentence joins the texts and the cures of those findings that are not nil.
-func Sentence(findings ...*Finding) (sentence string) {
+func Sentence(findings ...*Finding) string {
+	var clauses []string
 	for _, f := range findings {
-		sentence = join(sentence, f.GetText(), f.GetCure())
+		clauses = append(clauses, f.GetText(), f.GetCure())
 	}
-	return sentence
-}
-
-func join(clauses ...string) string {
 	return strings.Join(slices.DeleteFunc(clauses, func(c string) bool { return c == "" }), "; ")
 }
 

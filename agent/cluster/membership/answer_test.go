@@ -214,7 +214,7 @@ func TestNoPromiseThatIsNotSaved(t *testing.T) {
 	if err := b.Forget("x"); err == nil {
 		t.Error("forget did not fail")
 	}
-	if err := b.Status().Err; !errors.Is(err, ErrStore) {
+	if err := b.err; !errors.Is(err, ErrStore) {
 		t.Errorf("status: %v", err)
 	}
 	mustBeBound(t, m.config(), "", "")

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/finding"
 	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/internal/throttle"
 )
@@ -100,8 +101,9 @@ type Bootstrap struct {
 	founderSeen time.Time
 	// began is when Run was called.
 	began time.Time
-	// note is what Status reports.
-	note note
+	// doing and clusters are what Status reports.
+	doing    *finding.Finding
+	clusters []string
 	// order is the administrator's order to found a cluster, or nil if no call of Init is running.
 	order *order
 

@@ -22,14 +22,6 @@ type Status struct {
 	// Clusters has all cluster ids in the view, including this agent's. More than one needs an
 	// operator.
 	Clusters []string
-	// Err: the record could not be saved. The agent must be restarted.
-	Err error
-}
-
-// note is Run's current status.
-type note struct {
-	doing    *finding.Finding
-	clusters []string
 }
 
 // Status returns what this agent does or waits for. It may be called from any
@@ -37,13 +29,7 @@ type note struct {
 func (b *Bootstrap) Status() Status {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := Status{
-		ClusterID:    b.rec.published(),
-		FounderHeard: b.founderSeen,
-		Doing:        b.note.doing,
-		Clusters:     slices.Clone(b.note.clusters),
-		Err:          b.err,
-	}
+	s := Status{ClusterID: b.rec.published(), FounderHeard: b.founderSeen, Doing: b.doing, Clusters: slices.Clone(b.clusters)}
 	if b.rec.Promise != nil {
 		s.Founder, s.List = b.rec.Promise.Founder, b.rec.Promise.ClusterID
 	}
@@ -57,5 +43,5 @@ func (b *Bootstrap) Status() Status {
 func (b *Bootstrap) setDoing(doing *finding.Finding, causes ...*finding.Finding) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.note.doing = finding.Because(doing, causes...)
+	b.doing = finding.Because(doing, causes...)
 }

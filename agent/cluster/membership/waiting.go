@@ -19,7 +19,7 @@ const namesLoggedMax = 16
 // reasons change constantly.
 func (b *Bootstrap) logWaiting(v snapshot) {
 	b.mu.Lock()
-	doing, decided := b.note.doing, b.rec.Cluster != ""
+	doing, decided := b.doing, b.rec.Cluster != ""
 	b.mu.Unlock()
 	seen := names(v.candidates[:min(len(v.candidates), namesLoggedMax)])
 	now := fmt.Sprintf("%s %d %q", doing.GetText(), len(v.candidates), seen)

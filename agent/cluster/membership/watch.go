@@ -80,7 +80,7 @@ func (b *Bootstrap) reportClusters(v snapshot, own string) bool {
 		ids = append(slices.Clone(ids), own)
 	}
 	b.mu.Lock()
-	b.note.clusters = ids
+	b.clusters = ids
 	b.mu.Unlock()
 	if len(ids) > 1 && b.warnings.Allow("clusters") {
 		b.log.Error("more than one cluster in one gossip pool", "clusters", strings.Join(ids, " "), "own", own)

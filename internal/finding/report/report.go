@@ -17,13 +17,11 @@ func Add(s *api.StatusResponse, more ...*finding.Finding) {
 	shown := all.Shown()
 	s.Findings, s.Replaced = shown, finding.Recovery.In(shown)
 	s.Starting, s.TenantsFault = finding.Sentence(shown.First(finding.Starting)), finding.Sentence(shown.First(finding.Fault))
-	s.Doing, s.Outlook, s.Warnings = "", nil, nil
-
 	var doing *finding.Finding
 	if health.Of(s).Has(health.Problem) {
 		doing = shown.First(finding.Problem)
 	}
-	s.Doing = finding.Sentence(doing)
+	s.Doing, s.Outlook, s.Warnings = finding.Sentence(doing), nil, nil
 	var further []string
 	for _, f := range shown {
 		switch text := finding.Sentence(f); {
