@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/raftlock/raftlock/fsm/command"
 )
@@ -269,6 +270,9 @@ func (v *View) List(f Filter) (page []LockInfo, next string) {
 		limit = listDefault
 	}
 	limit = min(limit, listMax)
+	if start := FixedStart(f.Pattern); strings.HasPrefix(start, f.Prefix) {
+		f.Prefix = start
+	}
 	v = v.withOwnKeys()
 	scanned, bytes, last := 0, 0, f.After
 	walk := v.locksFrom
@@ -379,24 +383,23 @@ func FixedStart(pattern string) string {
 // Matches reports whether name matches a pattern with "*" and "?". It backtracks only to the last
 // "*", so it takes O(len(pattern) * len(name)) time.
 func Matches(pattern, name string) bool {
-	p, n := []rune(pattern), []rune(name)
-	i, j, star, from := 0, 0, -1, 0
-	for j < len(n) {
+	var afterStar, retry string // what follows the last "*", and the part of name that it was last tried on
+	for starred := false; name != ""; {
+		p, pSize := utf8.DecodeRuneInString(pattern)
+		n, nSize := utf8.DecodeRuneInString(name)
 		switch {
-		case i < len(p) && p[i] == '*':
-			star, from = i, j
-			i++
-		case i < len(p) && (p[i] == '?' || p[i] == n[j]):
-			i, j = i+1, j+1
-		case star >= 0:
-			from++
-			i, j = star+1, from
+		case p == '*':
+			pattern = pattern[1:]
+			starred, afterStar, retry = true, pattern, name
+		case pattern != "" && (p == '?' || p == n):
+			pattern, name = pattern[pSize:], name[nSize:]
+		case starred:
+			_, size := utf8.DecodeRuneInString(retry)
+			retry = retry[size:]
+			pattern, name = afterStar, retry
 		default:
 			return false
 		}
 	}
-	for i < len(p) && p[i] == '*' {
-		i++
-	}
-	return i == len(p)
+	return strings.Trim(pattern, "*") == ""
 }

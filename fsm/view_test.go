@@ -94,9 +94,12 @@ func TestListScansInBounds(t *testing.T) {
 	for i := range 3 * listScan {
 		s.locks.Set(lock{name: fmt.Sprintf("%08d", i), hold: &request{}})
 	}
+	if page, next := s.View().List(Filter{Prefix: "0", Pattern: "0019660?nothing"}); len(page) > 0 || next != "" {
+		t.Errorf("a pattern with a fixed start: got %q, and more after %q", listedNames(page), next)
+	}
 	pages := 0
 	for after := ""; ; pages++ {
-		page, next := s.View().List(Filter{Pattern: "nothing", After: after})
+		page, next := s.View().List(Filter{Pattern: "*nothing", After: after})
 		if len(page) > 0 {
 			t.Fatal(listedNames(page))
 		}
