@@ -13,8 +13,8 @@ import (
 	"github.com/raftlock/raftlock/internal/finding"
 )
 
-// watchesMax limits the long polls for changes on one link. An agent normally has one, plus one for
-// each watcher that is catching up.
+// watchesMax limits the long polls for changes on one link. An agent has one for its hub, one for the
+// watchers that catch up, and a few that it has abandoned.
 const watchesMax = 16
 
 // downlink is the leader's end of the link from one agent. Everything that the leader

@@ -9,7 +9,7 @@
 //
 // A change wakes only the watchers that have a prefix of its lock. The long poll names the host's
 // prefixes, so the leader sends no changes of other locks, but only its position now and then. A leader
-// may ignore the prefixes. A watcher that resumes from before it joined may have to ask the leader itself.
+// may ignore the prefixes. Watchers that resume from before they joined share a second buffer, which they fill in turns.
 //
 // A replica also keeps the time of each change, and can be read backwards, for "raftlock history".
 //

@@ -42,6 +42,7 @@ const logMax = 1 << 14
 // Replica, which converts changes only on demand, and the protobuf form in a Hub.
 type changeLog[C any] struct {
 	lockOf func(C) string
+	past   *past // only in a Hub
 
 	mu sync.Mutex // guards the rest
 	// changes is a ring: the oldest one is at start.

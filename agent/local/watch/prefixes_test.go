@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -160,6 +161,44 @@ func TestWatchersHearWhatAFilterSelects(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The leader has few slots for a host's polls, and the hub needs one of them.
+func TestResumingWatchersShareTheirRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const watchers, pages = 200, 8
+		h, rng := newHost(t, false), rand.New(rand.NewPCG(1, 0))
+		for range pages * PageMax {
+			h.change(randomName(rng, 3))
+		}
+		h.listen(t, "other", len(h.locks))
+		var all []*Reader
+		for range watchers {
+			r, err := h.Reader(t.Context(), "ab", &Position{Index: uint64(rng.IntN(len(h.locks))), Number: 1})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer r.Close()
+			all = append(all, r)
+		}
+		h.polls.Store(0)
+		h.delay.Store(int64(time.Millisecond))
+		var resuming sync.WaitGroup
+		for _, r := range all {
+			resuming.Go(func() {
+				for r.At().Index < uint64(len(h.locks)) {
+					if _, missed, err := r.Next(t.Context()); missed || err != nil {
+						t.Errorf("missed is %t, and the error %v", missed, err)
+						return
+					}
+				}
+			})
+		}
+		resuming.Wait()
+		if polls := h.polls.Load(); polls > watchers/2 {
+			t.Errorf("%d watchers asked %d times for %d pages", watchers, polls, pages)
+		}
+	})
 }
 
 func TestOtherLocksWakeNobody(t *testing.T) {

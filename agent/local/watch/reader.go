@@ -75,22 +75,19 @@ func (r *Reader) Next(ctx context.Context) (changes []*linkpb.LockChange, missed
 		r.log, r.at, r.sparse, r.target = successor, successor.Last(), Position{}, Position{}
 		return nil, true, nil
 	}
-	for _, c := range found {
-		changes = append(changes, c.change)
-	}
-	if !ok {
-		// The hub's buffer does not go back that far, but the leader's may.
-		older, err := r.hub.changes(ctx, &linkpb.WatchLocks{After: r.at.frame()})
-		if err != nil {
+	if !ok { // the hub's buffer does not go back that far, but the leader's may
+		if found, next, ok, err = r.log.past.after(ctx, r.hub, r.at, r.prefix); err != nil {
 			return nil, false, err
 		}
-		changes, next, missed = older.Changes, PositionOf(older.Position), older.Missed
+	}
+	for _, c := range found {
+		changes = append(changes, c.change)
 	}
 	if ctx.Err() != nil {
 		return nil, false, ctx.Err()
 	}
 	r.at = next
-	return changes, missed, nil
+	return changes, !ok, nil
 }
 
 // CatchUp returns the position of the newest change that the leader has made. Until the reader is
