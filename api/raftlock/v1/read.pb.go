@@ -2557,7 +2557,7 @@ type Change struct {
 	Holder *Holder                `protobuf:"bytes,3,opt,name=holder,proto3" json:"holder,omitempty"`
 	Mode   Mode                   `protobuf:"varint,4,opt,name=mode,proto3,enum=raftlock.v1.Mode" json:"mode,omitempty"`
 	Reason Reason                 `protobuf:"varint,5,opt,name=reason,proto3,enum=raftlock.v1.Reason" json:"reason,omitempty"`
-	// Unset if the lock was held already at the beginning of the watch.
+	// Unset until all locks that are held have been sent (WatchResponse.position).
 	Position *Position `protobuf:"bytes,6,opt,name=position,proto3" json:"position,omitempty"`
 	// When it happened, by the clock of the leader of that time. Set only in the responses that go back.
 	// There, WHAT_KEPT has a reason too, and a holder without a session has the agent that took the lock.
