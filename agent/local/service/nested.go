@@ -11,7 +11,9 @@ const nestedMax = 64
 // markNested sets UnderHolder for this agent's waiters of a lock. runsUnder is session.Host.RunsUnder.
 func markNested(l *api.LockInfo, agent string, runsUnder func(session.ID, []session.ID) bool) {
 	// There is no pid for an anonymous run, for another tenant, and for a process that its agent cannot see.
-	isLocal := func(at string, id []byte, pid int32) bool { return at == agent && len(id) == len(session.ID{}) && pid != 0 }
+	isLocal := func(at string, id []byte, pid int32) bool {
+		return at == agent && len(id) == len(session.ID{}) && pid != 0
+	}
 	var holders []session.ID
 	for _, h := range l.HeldBy {
 		// A stale read does not tell a holder from one that is gone.
