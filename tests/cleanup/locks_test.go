@@ -86,7 +86,7 @@ func TestAbandonedLocks(t *testing.T) {
 	h.cli("ls --by-user", 0, user+" 1202 1200 1 cron\n")
 	h.cli("ls --by-user --stale", 0, user+" 1202 1200 1 cron\n")
 	h.cli("ls --user uid:99@h3", 0, "^NAME.*\n$")
-	h.cli("ls --limit 1 --user "+user, 0, "cron job-8 .* h3 .* kept\n")
+	h.cli("ls --limit 1 --user "+user, 0, "cron job-8 .* h3 .* kept - -\n")
 	h.cli("get order/7", 0, "(?s)held by job-7\n.*\nuser: "+user)
 	h.cli("get order/7 --json", 0, `"user": "`+user)
 	h.cli("admin force-release order/7", 0, "cannot be notified.*--now")

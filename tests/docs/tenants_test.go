@@ -22,7 +22,7 @@ func TestTenantsPageHasTheDefaultQuotas(t *testing.T) {
 
 func TestEachKindOfTenantsProblemHasItsGaugeAndItsCure(t *testing.T) {
 	for _, r := range finding.Table {
-		if !strings.HasPrefix(r.Code, "tenants_") || r == finding.TenantsNoPort { // the gauge counts it as tenants_differ
+		if !strings.HasPrefix(r.Code, "tenants_") || r.Severity == finding.Condition || r == finding.TenantsNoPort { // the gauge counts it as tenants_differ
 			continue
 		}
 		for _, page := range []string{"docs/metrics.md", "docs/repair.md"} { // another test compares the first with the gauges

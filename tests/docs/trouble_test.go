@@ -79,7 +79,7 @@ var values = []struct {
 	{regexp.MustCompile(`\b(ID|TIME|N)\b`), "#"},               // the same in a recorded status
 	{regexp.MustCompile(`# (B|KiB|MiB)\b`), "#"},
 	{regexp.MustCompile(`(^|[ ='"\n])[a-z]+(/[a-z]+)+([ '":\n]|$)`), "$1#$3"}, // the names of locks
-	{regexp.MustCompile(`(command=|pid # \()[\w#.-]+`), "$1#"},                // the names of programs
+	{regexp.MustCompile(`(command=|command: |pid # \()[\w#.-]+`), "$1#"},      // the names of programs
 }
 
 // formOf returns the fixed words and fields of some output.

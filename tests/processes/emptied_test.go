@@ -49,9 +49,12 @@ func TestEveryDiskIsLost(t *testing.T) {
 		}
 		return nil
 	})
-	if out := voter.types(t, "status").exits(1); !strings.Contains(out, "raftlock admin recover --empty --above") {
-		t.Errorf("status does not lead to a recovery:\n%s", out)
-	}
+	until(t, formTime, "the status leads to a recovery", func() error { // an agent that has just started guesses nothing
+		if out := voter.types(t, "status").exits(1); !strings.Contains(out, "raftlock admin recover --empty --above") {
+			return errors.New(out)
+		}
+		return nil
+	})
 	voter.administers(0, c.agents, "recover", "--empty", "--above", fmt.Sprint(token), "--yes", "--now")
 	if next := voter.plainly("reports", "second"); next <= token {
 		t.Errorf("token %d follows token %d", next, token)
