@@ -253,6 +253,8 @@ class Session:
         finally:
             _running.pop(self, None)
             _thread_ids.discard(thread_id)
+            # Under gevent, this thread survives a fork, but threading forgets it, and would raise at its end.
+            threading.current_thread()
 
     def _fail(self, err: BaseException) -> None:
         _running.pop(self, None)
