@@ -19,7 +19,7 @@ func (d *downlink) proposeProgram(acquire *command.Command, name string) error {
 	if command.Valid(c) != "" {
 		return nil
 	}
-	proposal, undo, ok := d.filter.Reserve(consensus.Proposal{Command: c, Done: func(*command.Result, error) {}}, nil)
+	proposal, undo, ok := d.filter.Reserve(consensus.Proposal{Command: c, Prelude: true, Done: func(*command.Result, error) {}}, nil)
 	if !ok {
 		return nil // the link has ended, as the acquire will find
 	}

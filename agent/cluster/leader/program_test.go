@@ -159,6 +159,27 @@ func TestAcquireDoesNotPassWithoutItsProgram(t *testing.T) {
 	})
 }
 
+func TestProgramLeavesTheLastPlaceToItsAcquire(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		upgrade := &command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: command.VersionProgram}}}
+		v.apply(upgrade)
+		a := v.host("a")
+		s := a.open(idOf("s"))
+		resume := v.stall()
+		for range v.cfg.QueueMax - 1 {
+			if err := v.leader.leadership.Propose(consensus.Proposal{Command: upgrade, Done: func(*command.Result, error) {}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		asked := a.postNamed(s.acquire("x"), "checkout")
+		resume()
+		answer := a.await(func(f *link.Down) bool { return f.GetProposed().GetId() == asked }).GetProposed()
+		if l, _ := v.node.StaleView().Get("x"); l.Command != "checkout" {
+			t.Errorf("the acquire is answered %v, and the lock has gone to %q", answer, l.Command)
+		}
+	})
+}
+
 // A worker that waits for many locks is still named by its process, unless a hold asks for anonymity.
 func TestHolderHasItsPID(t *testing.T) {
 	withTenants(t, func(t *testing.T, v *voter) {
