@@ -35,7 +35,7 @@ type downlink struct {
 	lastBeat atomic.Uint64 // number of the newest heartbeat that waits for its answer
 	newBeat  chan struct{} // capacity 1: signals that lastBeat was set
 	reads    chan struct{} // semaphore for reads in flight
-	upkeep   chan struct{} // semaphore for reads on behalf of a release or renewal
+	upkeep   chan struct{} // semaphore for reads with Upkeep set
 	watches  chan struct{} // semaphore for long polls
 	// gets and upkeepGets have the reads of single locks that answerGets has not taken yet.
 	gets, upkeepGets chan *pendingGet

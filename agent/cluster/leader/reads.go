@@ -7,8 +7,8 @@ import (
 	"github.com/raftlock/raftlock/consensus"
 )
 
-// readsMax limits the reads that one link may have in flight. Reads that serve releases and
-// renewals have a limit of their own, of the same size.
+// readsMax limits the reads that one link may have in flight. Reads with Upkeep set have a limit
+// of their own, of the same size.
 const readsMax = 256
 
 // answerQuery starts a read in the background, because confirming the leadership takes a network

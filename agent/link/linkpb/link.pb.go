@@ -2039,8 +2039,8 @@ type Query struct {
 	//	*Query_Watch
 	//	*Query_Tenant
 	Query isQuery_Query `protobuf_oneof:"query"`
-	// The read is for a release or renewal that names no version. It has its own limit, so other
-	// reads cannot crowd it out.
+	// The read is for a release or renewal that names no version, or the agent makes it once for all its
+	// callers. It has its own limit, so other reads cannot crowd it out.
 	Upkeep bool `protobuf:"varint,6,opt,name=upkeep,proto3" json:"upkeep,omitempty"`
 	// Also return QueryAnswer.counts. Not for stale reads.
 	Counts        bool `protobuf:"varint,8,opt,name=counts,proto3" json:"counts,omitempty"`

@@ -59,7 +59,7 @@ type Client struct {
 	pacer      uplink.Pacer[*call]
 	answers    uint64 // how many proposals of any part the leaders have answered
 	lastCall   uint64 // the number of the newest call
-	upkeep     int    // number of releases, renewals and their reads
+	upkeep     int    // number of releases, renewals and reads with Upkeep set
 	others     int    // number of calls that are neither those, nor acquires, nor cancels
 	cancelling int    // number of calls that cancel an abandoned wait
 	applied    uint64 // the highest applied index that a leader has reported

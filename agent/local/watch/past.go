@@ -27,7 +27,7 @@ func (p *past) after(ctx context.Context, h *Hub, at Position, prefix string) (c
 		p.log = newFrameLog(at)
 	}
 	if last := p.log.last; !at.Before(last) {
-		page, err := h.changes(ctx, &linkpb.WatchLocks{After: last.frame()})
+		page, err := h.changesForAll(ctx, &linkpb.WatchLocks{After: last.frame()})
 		switch {
 		case err != nil:
 			return nil, at, false, err

@@ -24,7 +24,7 @@ type Reader struct {
 // Reader returns a reader of the locks with a prefix, which begins after a position. If after is nil, it
 // begins at a recent position. ctx limits only how long Reader waits for a leader. Close must follow.
 func (h *Hub) Reader(ctx context.Context, prefix string, after *Position) (*Reader, error) {
-	now, err := h.changes(ctx, &linkpb.WatchLocks{}) // without a leader, this fails like any other read
+	now, err := h.newest(ctx) // without a leader, this fails like any other read
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (r *Reader) Next(ctx context.Context) (changes []*linkpb.LockChange, missed
 // CatchUp returns the position of the newest change that the leader has made. Until the reader is
 // there, Next does not wait for its own locks to change.
 func (r *Reader) CatchUp(ctx context.Context) (Position, error) {
-	now, err := r.hub.changes(ctx, &linkpb.WatchLocks{})
+	now, err := r.hub.newest(ctx)
 	if err != nil {
 		return Position{}, err
 	}
