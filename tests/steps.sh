@@ -155,11 +155,15 @@ release_upgrade() {
 	RAFTLOCK_COMPARE=1 marked upgrade -p 1
 }
 
-step release benchmarks 25 python,node,maven 'after a change to tests/bench, or to a benchmark'
+step release benchmarks 60 python,node,maven 'after a change to a benchmark, or to anything that may cost time'
 release_benchmarks() {
 	all_clients
 	marked benchmarks
 	go test -run '^$' -bench . -benchtime 1x ./...
+	# Nothing may be slower than in the previous release, which is the only one with a source.
+	local source=.bin/previous-source
+	rm -rf "$source" && mkdir "$source" && tar -xzf tests/released/testdata/*/source.tar.gz -C "$source"
+	go run ./tests/bench/speed -features all -rounds 1 -beside none -before "$(go run ./tests/released/cmd/build)" -before-source "$source"
 }
 
 step release site 20 python,node,maven 'after a change to docs or site'

@@ -7,7 +7,8 @@
 // as its users write them.
 //
 // A Trial measures what a feature costs at one size. Features has the trials that RaftLock and etcd share, and
-// these differ only in their Subject. Trial.Close waits for the goroutines of its crowds.
+// these differ only in their Subject. Each runs in a process of its own, and they take turns.
+// Trial.Close waits for the goroutines of its crowds.
 //
 // The workers are goroutines of one request. Serve waits for them before it answers.
 package load

@@ -60,9 +60,7 @@ func (t *Trial) ring(what string, take func(Subject, context.Context, string) (f
 // watches measures watches of different prefixes.
 func (t *Trial) watches() {
 	names := t.Names()
-	t.Once("start of a watch", t.Size, func() error {
-		return Times(t.Size, t.Crowd(func(i int, step func()) error { return t.App.Watch(t.Ctx, names[i]+"/", step) }))
-	})
+	t.Starts("start of a watch", func(ctx context.Context, i int, step func()) error { return t.App.Watch(ctx, names[i]+"/", step) })
 }
 
 // deliveries measures watches of one prefix. A lock and its release are two changes.

@@ -3,7 +3,9 @@ package load
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"regexp"
@@ -31,18 +33,46 @@ type Cost struct {
 	What   string
 	Micros Use // the CPU time for one item
 	MB     Use // the private memory after the work, or the most that was seen of a command
+	// Elapsed is the real time for one item, in microseconds. It also shows waits that use no CPU time.
+	Elapsed float64
 }
 
 // Meter measures costs. After the first error, it does nothing more.
 type Meter struct {
 	Servers []int         // the ids of their processes
 	Client  int           // the id of the client's process, or 0 if the clients are commands
-	Budget  time.Duration // the CPU time for which work is repeated
+	Budget  time.Duration // the CPU time for which work is repeated in one turn
 	Costs   []Cost
 	Err     error
 
+	// ask waits for a turn, and reports whether there is one. A meter without it does not wait, and cannot Repeat.
+	ask  func(what string) bool
+	last string // what the last turn was for
+
 	mu        sync.Mutex // guards commandMB
 	commandMB float64
+}
+
+// Report is what a trial's process says: the costs since its last report, and which it is ready to measure. At the end, Next is empty.
+type Report struct {
+	Costs []Cost
+	Next  string
+}
+
+// TakeTurns calls trial. Before each turn it writes a Report, and waits for true, or for false to go on to the next cost.
+// So another process can let several trials measure the same cost in turns, while the others rest.
+func (m *Meter) TakeTurns(in io.Reader, out io.Writer, trial func()) error {
+	answers, reports := json.NewDecoder(in), json.NewEncoder(out)
+	m.ask = func(what string) (wanted bool) {
+		m.OK(reports.Encode(Report{m.Costs, what}))
+		m.Costs = nil
+		m.OK(answers.Decode(&wanted))
+		return wanted
+	}
+	if trial(); m.Err != nil {
+		return m.Err
+	}
+	return reports.Encode(Report{Costs: m.Costs})
 }
 
 // OK records an error, and reports whether there has been none.
@@ -51,12 +81,20 @@ func (m *Meter) OK(err error) bool {
 	return m.Err == nil
 }
 
-// Once measures one call of work, which handles that many items.
-func (m *Meter) Once(what string, items int, work func() error) { m.measure(what, items, 0, work) }
+// Turn calls work, which handles that many items, until the budget is used up. It reports false if it got no turn.
+func (m *Meter) Turn(what string, items int, work func() error) bool {
+	return m.measure(what, items, m.Budget, work)
+}
 
-// Repeat calls work until the budget is used up.
+// Once is Turn with one call of work.
+func (m *Meter) Once(what string, items int, work func() error) bool {
+	return m.measure(what, items, 0, work)
+}
+
+// Repeat takes all the turns that it gets.
 func (m *Meter) Repeat(what string, items int, work func() error) {
-	m.measure(what, items, m.Budget, work)
+	for m.Turn(what, items, work) {
+	}
 }
 
 // RepeatCommands is Repeat for work that calls Run. The client is those commands, and not this process.
@@ -67,19 +105,32 @@ func (m *Meter) RepeatCommands(what string, items int, work func() error) {
 }
 
 // measure counts from rest to rest. So it leaves out what remains of the set-up, and includes what the work has put off.
-func (m *Meter) measure(what string, items int, budget time.Duration, work func() error) {
-	servers, client := m.rest()
-	done := 0
-	for s, c := servers, client; m.Err == nil && (done == 0 || s+c < servers+client+budget); s, c = m.used() {
-		if err := work(); err != nil {
-			m.OK(fmt.Errorf("%s: %w", what, err))
-		}
-		done += items
+func (m *Meter) measure(what string, items int, budget time.Duration, work func() error) (measured bool) {
+	if m.last != what || budget == 0 { // otherwise they rest since the last turn
+		m.rest()
 	}
+	m.last = what
+	if m.Err != nil || m.ask != nil && !m.ask(what) {
+		return false
+	}
+	servers, client := m.used()
+	done, begin := 0, time.Now()
+	var working sync.WaitGroup
+	working.Go(func() { // the caller may be locked to its thread, which makes each wait dearer
+		for s, c := servers, client; m.Err == nil && (done == 0 || s+c < servers+client+budget); s, c = m.used() {
+			if err := work(); err != nil {
+				m.OK(fmt.Errorf("%s: %w", what, err))
+			}
+			done += items
+		}
+	})
+	working.Wait()
+	elapsed := time.Since(begin)
 	memory := Use{privateMB(m.Servers...), cmp.Or(privateMB(m.Client), m.commandMB)}
 	s, c := m.rest()
 	each := 1e6 / float64(done)
-	m.Costs = append(m.Costs, Cost{what, Use{(s - servers).Seconds() * each, (c - client).Seconds() * each}, memory})
+	m.Costs = append(m.Costs, Cost{what, Use{(s - servers).Seconds() * each, (c - client).Seconds() * each}, memory, elapsed.Seconds() * each})
+	return true
 }
 
 // rest waits until the processes are at rest, and returns the CPU time that they had used when that began.

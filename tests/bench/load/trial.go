@@ -29,7 +29,7 @@ type Subject interface {
 	Campaign(ctx context.Context, name string) (resign func(context.Context) error, err error)
 	// List reads the locks below a prefix, and returns their number.
 	List(ctx context.Context, prefix string) (int, error)
-	// Watch calls step when the watch has begun, and then for each release below the prefix.
+	// Watch reads the present holds below the prefix. It calls step when the watch has begun, and then for each release.
 	Watch(ctx context.Context, prefix string, step func()) error
 }
 
@@ -145,6 +145,22 @@ func (t *Trial) Crowd(member func(i int, step func()) error) (next func() error)
 		case err := <-failed:
 			return err
 		}
+	}
+}
+
+// Starts measures how a crowd starts at once, until each member has called step. Each turn has a new crowd, and one more stays.
+func (t *Trial) Starts(what string, member func(ctx context.Context, i int, step func()) error) {
+	for t.Err == nil {
+		ctx, cancel := context.WithCancel(t.Ctx)
+		start := func() error {
+			return Times(t.Size, t.Crowd(func(i int, step func()) error { return member(ctx, i, step) }))
+		}
+		if !t.Once(what, t.Size, start) && t.Err == nil {
+			t.OK(start())
+			context.AfterFunc(t.Ctx, cancel)
+			return
+		}
+		cancel()
 	}
 }
 

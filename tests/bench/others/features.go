@@ -14,20 +14,18 @@ import (
 	"github.com/raftlock/raftlock/tests/bench/load"
 )
 
-// measureFeature runs a load.Trial against etcd, and prints its costs in JSON. What it opens ends with the process.
-func measureFeature(request string, out io.Writer) error {
+// measureFeature runs a load.Trial against etcd, in turns with others. What it opens ends with the process.
+func measureFeature(request string, in io.Reader, out io.Writer) error {
 	t := &load.Trial{Ctx: context.Background(), Open: openSubject}
 	if err := json.Unmarshal([]byte(request), t); err != nil {
 		return err
 	}
-	if t.Client = os.Getpid(); t.Connect() {
-		load.Features[t.Feature](t)
-		t.Repeat(load.CostBeside, 1, t.Unrelated)
-	}
-	if t.Err != nil {
-		return t.Err
-	}
-	return json.NewEncoder(out).Encode(t.Costs)
+	return t.TakeTurns(in, out, func() {
+		if t.Client = os.Getpid(); t.Connect() {
+			load.Features[t.Feature](t)
+			t.Repeat(load.CostBeside, 1, t.Unrelated)
+		}
+	})
 }
 
 func openSubject(_ context.Context, server string) (load.Subject, error) {
@@ -67,7 +65,11 @@ func (a *application) List(ctx context.Context, prefix string) (int, error) {
 }
 
 func (a *application) Watch(ctx context.Context, prefix string, step func()) error {
-	for answer := range a.client.Watch(ctx, prefix, clientv3.WithPrefix(), clientv3.WithCreatedNotify()) {
+	held, err := a.client.Get(ctx, prefix, clientv3.WithPrefix())
+	if err != nil {
+		return err
+	}
+	for answer := range a.client.Watch(ctx, prefix, clientv3.WithPrefix(), clientv3.WithCreatedNotify(), clientv3.WithRev(held.Header.Revision+1)) {
 		if answer.Created || slices.ContainsFunc(answer.Events, func(e *clientv3.Event) bool { return e.Type == clientv3.EventTypeDelete }) {
 			step()
 		}

@@ -18,7 +18,7 @@ func main() {
 
 func run(args []string, in io.Reader, out io.Writer) error {
 	if len(args) == 2 && args[0] == "feature" {
-		return measureFeature(args[1], out)
+		return measureFeature(args[1], in, out)
 	}
 	if slices.Contains(args, "redlock") {
 		return load.Serve(in, out, redlockProgram)

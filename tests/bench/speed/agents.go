@@ -2,14 +2,12 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/raftlock/raftlock/agent/trust"
 )
 
 // applicationsVariable is an environment variable. If it is set, the program is the driver for agents.
@@ -42,7 +40,7 @@ func startAgents(ctx context.Context, c *children, o agentOptions) (*cluster, er
 	}
 	if o.encrypt {
 		keyFile := filepath.Join(c.dir, o.prefix+"cluster.key")
-		if err := writeKeyFile(keyFile); err != nil {
+		if err := writeKeyFile(o.sidecar, keyFile); err != nil {
 			return nil, err
 		}
 		o.flags = append(slices.Clone(o.flags), "--key-file", keyFile)
@@ -91,13 +89,10 @@ func initial(prefix string, voters int) string {
 	return strings.Join(names, ",")
 }
 
-func writeKeyFile(path string) error {
-	line, err := trust.NewLine(rand.Reader)
+func writeKeyFile(sidecar, path string) error {
+	key, err := exec.Command(sidecar, "key", "new").Output()
 	if err != nil {
-		return err
+		return fmt.Errorf("%s key new: %w", sidecar, err)
 	}
-	if err := os.WriteFile(path, []byte(line+"\n"), 0o600); err != nil {
-		return fmt.Errorf("write a key file: %w", err)
-	}
-	return nil
+	return os.WriteFile(path, key, 0o600)
 }

@@ -31,11 +31,13 @@
 // With -overload, the leader gets 5% of a core, and 256 clients at the forwarder find its capacity. Then callers arrive
 // at fixed multiples of that rate, and give up after a second. The goodput is the rate of the locks that were granted in time.
 //
-// With -features, each size of each feature in features.go gets a new cluster of one voter, or one server of etcd. The
-// figures are CPU time, and resident memory that is not from a file. A measurement begins and ends with the processes at
-// rest, and repeats its work for a thirtieth of -duration in CPU time. So it mostly misses rare costs, such as Raft's
-// snapshots. The agents have no limits on requests, and sessions in Go have a TTL of an hour. A command's figures include
-// its start, and those of Node.js and Java some of their compilers' work. Traces are exported every 100 ms.
+// With -features, each size of each feature in features.go gets a new cluster of one voter, or one server of etcd, and a
+// process for its client. What is compared runs at the same time, and takes 3 to 7 turns for each row while the others rest.
+// The figures are CPU time, and resident memory that is not from a file. A turn begins and ends with the processes at
+// rest, and repeats its work for a hundredth of -duration in CPU time.
+// So it mostly misses rare costs, such as Raft's snapshots. The agents have no limits on requests, and sessions in Go
+// have a TTL of an hour. A command's figures include its start, and those of Node.js and Java some of their compilers' work.
+// Traces are exported every 100 ms. tests/bench/README.md says how two builds are compared.
 //
 // All processes share this machine's CPUs and its disk. If the leader changes during a measurement that is not about
 // this, the program prints a note and measures again.

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -11,7 +13,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/raftlock/raftlock/agent/cluster/tenants"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/election"
 	"github.com/raftlock/raftlock/tests/bench/load"
@@ -52,14 +53,14 @@ var features = []feature{
 }
 
 // checkClientsAreBuilt fails if one of these features needs a client that make has not built.
-func checkClientsAreBuilt(chosen []string) error {
+func checkClientsAreBuilt(chosen []feature) error {
 	for _, c := range []struct{ feature, file, target string }{
 		{"python", ".bin/python/bin/python", "python-venv"},
 		{"asyncio", ".bin/python/bin/python", "python-venv"},
 		{"node", ".bin/drivers/node", "node-driver"},
 		{"java", ".bin/drivers/java", "java-driver"},
 	} {
-		if _, err := os.Stat(c.file); err != nil && slices.Contains(chosen, c.feature) {
+		if _, err := os.Stat(c.file); err != nil && slices.ContainsFunc(chosen, func(f feature) bool { return f.name == c.feature }) {
 			return fmt.Errorf("the feature %s needs %s: go to the root of the clone, and run \"make %s\"", c.feature, c.file, c.target)
 		}
 	}
@@ -126,7 +127,9 @@ func keptLocks(t *trial) {
 	}
 	names, n := t.Names(), 0
 	t.OK(load.Each(t.Size, func(i int) error { return keep(names[i]) }))
-	t.Once("lock and release", 100, func() error { return load.Times(100, func() error { n++; return keep(fmt.Sprint("kept/", n)) }) })
+	some := func() error { return load.Times(40, func() error { n++; return keep(fmt.Sprint("kept/", n)) }) }
+	for t.Once("lock and release", 40, some) { // each call keeps another lock, so their number is fixed
+	}
 }
 
 func severalLocks(t *trial) {
@@ -142,20 +145,16 @@ func severalLocks(t *trial) {
 
 func observers(t *trial) {
 	names := t.Names()
-	observe := func(i int, step func()) error {
-		e := election.New(t.app().client, t.app().session, names[i])
-		if err := e.Campaign(t.Ctx, "address"); err != nil {
-			return err
-		}
-		for _, err := range e.Observe(t.Ctx) {
+	t.OK(load.Each(t.Size, func(i int) error { _, err := t.App.Campaign(t.Ctx, names[i]); return err }))
+	t.Starts("start of an observer", func(ctx context.Context, i int, step func()) error {
+		for _, err := range election.New(t.app().client, t.app().session, names[i]).Observe(ctx) {
 			if err != nil {
 				return err
 			}
 			step()
 		}
 		return nil
-	}
-	t.Once("campaign and observe", t.Size, func() error { return load.Times(t.Size, t.Crowd(observe)) })
+	})
 }
 
 func forwardedWatches(t *trial) {
@@ -184,7 +183,7 @@ func policies(t *trial) {
 }
 
 func manyTenants(t *trial) {
-	entries := []string{fmt.Sprintf("tenants:\n  shop: {tokens: [%q], quotas: {requests-per-second: 100000}}\n", tenants.Hash("shop"))}
+	entries := []string{fmt.Sprintf("tenants:\n  shop: {tokens: ['sha256:%x'], quotas: {requests-per-second: 100000}}\n", sha256.Sum256([]byte("shop")))}
 	for i, prefix := range t.Names() {
 		entries = append(entries, fmt.Sprintf("  team%d: {locks: [%s/]}\n", i, prefix))
 	}
@@ -232,7 +231,8 @@ func traces(t *trial) {
 	defer collector.Close()
 	// With the default delay of 5 s, the last spans would be sent after the measurement.
 	t.agent([]string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + collector.URL, "OTEL_BSP_SCHEDULE_DELAY=100"})
-	if t.beside(); received.Load() == 0 {
-		t.OK(errors.New("no trace has arrived"))
-	}
+	t.beside()
+	ctx, cancel := context.WithTimeout(t.Ctx, startTimeout)
+	defer cancel()
+	t.OK(waitUntil(ctx, "wait for a trace", t.all.all, func() (bool, error) { return t.Err != nil || received.Load() > 0, nil }))
 }

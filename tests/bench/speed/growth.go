@@ -6,21 +6,21 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"runtime/debug"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/raftlock/raftlock/tests/bench/load"
 )
 
 // featureFlags are the flags that apply to -features.
-var featureFlags = []string{"features", "seed", "rounds", "duration", "beside", "sidecar", "cli", "programs", "dir"}
+var featureFlags = []string{"features", "rows", "seed", "rounds", "duration", "beside", "before", "before-source", "sidecar", "cli", "programs", "dir"}
 
 // costKey says what a cost belongs to.
 type costKey struct {
 	what string
 	size int
-	etcd bool
+	side side
 }
 
 // costs has the measurements of one feature, in the order of the rounds.
@@ -33,7 +33,10 @@ type rankedRow struct {
 }
 
 // rankings has the rows of the tables that -features prints.
-type rankings struct{ beside, growth, etcd []rankedRow }
+type rankings struct {
+	beside, growth, etcd, before []rankedRow
+	slower                       []error // the rows that fail the comparison with -before
+}
 
 func featureNames() (names []string) {
 	for _, f := range features {
@@ -42,85 +45,92 @@ func featureNames() (names []string) {
 	return names
 }
 
+// chooseFeatures returns the features of a list. If two builds are compared, "all" leaves out the clients that both share.
+func chooseFeatures(list string, twoBuilds bool) (chosen []feature, err error) {
+	names := featureNames()
+	if list != "all" {
+		names, err = choose("features", list, names)
+	} else if twoBuilds {
+		names = slices.DeleteFunc(names, func(name string) bool { return name == "node" || name == "java" })
+	}
+	return slices.DeleteFunc(slices.Clone(features), func(f feature) bool { return !slices.Contains(names, f.name) }), err
+}
+
 // measureFeatures measures the chosen features and prints the tables. A feature that fails does not stop the others.
 func measureFeatures(ctx context.Context, opt options, p programs, dir string, out io.Writer) (err error) {
-	var tables rankings
-	for _, f := range features {
-		if !slices.Contains(opt.features, f.name) || ctx.Err() != nil {
-			continue
+	r := rounds{options: opt, dir: dir, programs: map[side]programs{ours: p, etcd: p}}
+	if opt.before != "" {
+		if r.programs[before], err = buildBefore(ctx, opt, p, dir); err != nil {
+			return err
 		}
-		_, _ = fmt.Fprintf(out, "%s ", f.name)
-		c, failed := f.measureRounds(ctx, opt, p, dir)
+	}
+	var tables rankings
+	for _, f := range opt.features {
+		if ctx.Err() != nil {
+			break
+		}
+		begin := time.Now()
+		c, failed := r.measure(ctx, f, out)
+		_, _ = fmt.Fprintf(out, "%s took %v\n", f.name, time.Since(begin).Round(time.Second))
 		if err = errors.Join(err, failed); failed == nil {
 			tables.add(f, c)
 		}
 	}
-	_, _ = fmt.Fprint(out, "\n\nEach ratio is the median over pairs of measurements, so it may differ from the ratio of the medians beside it.\n\n")
+	_, _ = fmt.Fprint(out, "\nEach ratio is the median over pairs of measurements, so it may differ from the ratio of the medians beside it.\n\n")
 	printRanked(out, "CPU time for an unrelated lock and its release in us, and memory, as servers + client. The ratio is the servers' time beside the feature, divided by alone.", tables.beside,
 		"feature", "alone", "beside", "MB")
 	printRanked(out, "CPU time for one item in us, and memory, as servers + client. The ratio is the time at the large size, divided by that at the smaller, for the servers or the client, whichever is higher.", tables.growth,
 		"item", "large size", "smaller", "at smaller", "at large", "MB at smaller", "MB at large")
 	printRanked(out, "CPU time for one item in us, and memory, as server + client. The ratio is the agent's time, divided by that of etcd's server.", tables.etcd,
 		"item", "size", "RaftLock", "etcd", "MB", "etcd's MB")
-	return cmp.Or(ctx.Err(), err)
+	printRanked(out, "CPU time for one item in us, as servers + client. The ratio is this build's sum, divided by that of -before. The other ratios are those of its parts, and of the real time.", tables.before,
+		"item", "size", "now", "before", "servers", "client", "real time", "turns")
+	return cmp.Or(ctx.Err(), errors.Join(append(tables.slower, err)...))
 }
 
-// measureRounds runs a trial for each size and system in each round. The order is reversed from round to round.
-func (f feature) measureRounds(ctx context.Context, opt options, p programs, dir string) (costs, error) {
-	var order []costKey
-	for _, size := range f.sizes {
-		order = append(order, costKey{size: size})
-		if load.Features[f.name] != nil && opt.compares(besideEtcd) && (size == f.sizes[0] || size == slices.Max(f.sizes)) {
-			order = append(order, costKey{size: size, etcd: true})
-		}
-	}
-	c := make(costs)
-	for range opt.rounds {
-		for _, k := range order {
-			debug.FreeOSMemory() // this process is the Go client
-			t := newTrial(ctx, opt, p, dir, f.name, k.size)
-			if k.etcd {
-				t.measureEtcd()
-			} else {
-				if k.size == slices.Max(f.sizes) {
-					t.control = newTrial(ctx, opt, p, dir, f.name, 0)
-				}
-				f.measure(t)
-			}
-			if t.close(); t.Err != nil {
-				return nil, fmt.Errorf("%s with %d %s: %w", f.name, k.size, f.unit, t.Err)
-			}
-			for _, cost := range t.Costs {
-				k.what = cost.What
-				c[k] = append(c[k], cost)
-			}
-		}
-		slices.Reverse(order)
-	}
-	return c, nil
-}
+// item returns the name of a row.
+func (f feature) item(what string) string { return f.name + ": " + what }
 
 // add adds the rows of a feature.
 func (r *rankings) add(f feature, c costs) {
-	for k, ours := range c {
-		item, size := f.name+": "+k.what, fmt.Sprintf("%d %s", k.size, f.unit)
-		if theirs := c[costKey{k.what, k.size, true}]; !k.etcd && theirs != nil {
-			r.etcd = append(r.etcd, rankedRow{ratio(ours, theirs).Servers, []string{item, size, cpu(ours), cpu(theirs), memory(ours), memory(theirs)}})
+	for k, now := range c {
+		if k.side != ours {
+			continue
+		}
+		item, size := f.item(k.what), fmt.Sprintf("%d %s", k.size, f.unit)
+		if theirs := c[costKey{k.what, k.size, etcd}]; theirs != nil {
+			r.etcd = append(r.etcd, rankedRow{ratio(now, theirs).Servers, []string{item, size, cpu(now), cpu(theirs), memory(now), memory(theirs)}})
+		}
+		if old := c[costKey{k.what, k.size, before}]; old != nil {
+			x := ratio(now, old)
+			total := ratioOf(now, old, func(c load.Cost) float64 { return c.Micros.Servers + c.Micros.Client })
+			elapsed := ratioOf(now, old, func(c load.Cost) float64 { return c.Elapsed })
+			r.before = append(r.before, rankedRow{total, []string{item, size, cpu(now), cpu(old), number(x.Servers), number(x.Client), number(elapsed), strconv.Itoa(len(now))}})
+			if c.slower(k.what, k.size) > fails {
+				r.slower = append(r.slower, fmt.Errorf("%s, with %s, is slower than -before: the ratio of CPU time is %s for the servers and %s for the client (at most %v), and that of real time %s (at most %v)",
+					item, size, number(x.Servers), number(x.Client), slowerMax, number(elapsed), elapsedMax))
+			}
 		}
 		switch {
-		case k.etcd || k.size != slices.Max(f.sizes) || k.what == load.CostAlone:
+		case k.size != slices.Max(f.sizes) || k.what == load.CostAlone:
 		case k.what == load.CostBeside:
-			alone := c[costKey{what: load.CostAlone, size: k.size}]
-			r.beside = append(r.beside, rankedRow{ratio(ours, alone).Servers, []string{f.name + ": " + size, cpu(alone), cpu(ours), memory(ours)}})
+			if alone := c[costKey{what: load.CostAlone, size: k.size}]; alone != nil {
+				r.beside = append(r.beside, rankedRow{ratio(now, alone).Servers, []string{f.name + ": " + size, cpu(alone), cpu(now), memory(now)}})
+			}
 		default:
 			var worst rankedRow
 			for _, smaller := range f.sizes[:len(f.sizes)-1] {
 				small := c[costKey{what: k.what, size: smaller}]
-				if x := ratio(ours, small); max(x.Servers, x.Client) > worst.ratio {
-					worst = rankedRow{max(x.Servers, x.Client), []string{item, size, strconv.Itoa(smaller), cpu(small), cpu(ours), memory(small), memory(ours)}}
+				if small == nil {
+					continue
+				}
+				if x := ratio(now, small); max(x.Servers, x.Client) > worst.ratio {
+					worst = rankedRow{max(x.Servers, x.Client), []string{item, size, strconv.Itoa(smaller), cpu(small), cpu(now), memory(small), memory(now)}}
 				}
 			}
-			r.growth = append(r.growth, worst)
+			if worst.cells != nil {
+				r.growth = append(r.growth, worst)
+			}
 		}
 	}
 }
@@ -134,12 +144,21 @@ func medians(n int, use func(i int) load.Use) load.Use {
 	return load.Use{Servers: median(servers), Client: median(client)}
 }
 
-// ratio returns the median of the ratios of CPU times that were measured one after the other. It is 0 if there was no server.
+// ratio returns the ratios of the CPU times. That of the servers is 0 if there were none.
 func ratio(a, b []load.Cost) load.Use {
-	return medians(len(a), func(i int) load.Use {
-		x, y := a[i].Micros, b[i*len(b)/len(a)].Micros // a may have several turns in a round
-		return load.Use{Servers: x.Servers / cmp.Or(y.Servers, 1), Client: x.Client / y.Client}
-	})
+	return load.Use{
+		Servers: ratioOf(a, b, func(c load.Cost) float64 { return c.Micros.Servers }),
+		Client:  ratioOf(a, b, func(c load.Cost) float64 { return c.Micros.Client }),
+	}
+}
+
+// ratioOf returns the median of the ratios of a figure, over the turns that both have.
+func ratioOf(a, b []load.Cost, figure func(load.Cost) float64) float64 {
+	ratios := make([]float64, min(len(a), len(b)))
+	for i := range ratios {
+		ratios[i] = figure(a[i]) / cmp.Or(figure(b[i]), 1)
+	}
+	return median(ratios)
 }
 
 func cpu(c []load.Cost) string {

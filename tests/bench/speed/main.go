@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
@@ -25,25 +26,27 @@ import (
 
 // options has the values of the flags.
 type options struct {
-	duration   time.Duration
-	rounds     int
-	rtt        time.Duration
-	clients    []int
-	share      int
-	contenders []int
-	parts      []part
-	places     []place
-	beside     []string
-	voters     int
-	encrypt    bool
-	overload   string
-	sidecar    string
-	cli        string
-	before     string
-	programs   string
-	dir        string
-	features   []string
-	seed       uint64
+	duration     time.Duration
+	rounds       int
+	rtt          time.Duration
+	clients      []int
+	share        int
+	contenders   []int
+	parts        []part
+	places       []place
+	beside       []string
+	voters       int
+	encrypt      bool
+	overload     string
+	sidecar      string
+	cli          string
+	before       string
+	beforeSource string
+	programs     string
+	dir          string
+	features     []feature
+	rows         *regexp.Regexp
+	seed         uint64
 }
 
 // timerSlack is by how much the kernel may delay timers. Agents set it for themselves, because Go programs that wait for a
@@ -75,6 +78,9 @@ func program(args []string, out, complaints io.Writer) int {
 	runtime.LockOSThread()
 	if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(timerSlack.Nanoseconds()), 0, 0, 0); err != nil {
 		return exitCode(fmt.Errorf("set the timer slack: %w", err), complaints)
+	}
+	if size, err := strconv.Atoi(os.Getenv(sizeVariable)); err == nil {
+		return exitCode(serveTrial(opt, size, out), complaints)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
@@ -111,15 +117,17 @@ func parse(args []string, complaints io.Writer) (options, error) {
 	f.StringVar(&opt.overload, "overload", "", "measure only goodput against offered load, and plot it in this SVG file")
 	f.StringVar(&opt.cli, "cli", "", "raftlock executable (default: built from this tree)")
 	f.StringVar(&opt.sidecar, "sidecar", "", "agent executable (default: built from this tree)")
-	f.StringVar(&opt.before, "before", "", "another agent executable to compare with, such as an earlier version")
+	f.StringVar(&opt.before, "before", "", "directory with the raftlock-sidecar and raftlock of another build to compare with, such as an earlier version")
+	f.StringVar(&opt.beforeSource, "before-source", "", "for -features: the source tree of -before, to compare its Go and Python clients too")
 	f.StringVar(&opt.programs, "programs", "", "directory that keeps etcd and tests/bench/others, so that they are built faster (default: a temporary one)")
 	f.StringVar(&opt.dir, "dir", "", "directory for data, on a real disk (default: a temporary one)")
 	chosenFeatures := f.String("features", "", "measure only what these features cost at a usual and a large size: all, or some of "+join(featureNames()))
+	rows := f.String("rows", "", "for -features: measure only the rows that match this regular expression, like 'locks: .*list'")
 	f.Uint64Var(&opt.seed, "seed", 1, "for -features: the seed of the locks' names")
 	if err := f.Parse(args); err != nil {
 		return opt, err
 	}
-	var errs [7]error
+	var errs [8]error
 	opt.clients, errs[0] = numbers("clients", *clients)
 	opt.contenders, errs[1] = numbers("contenders", *contenders)
 	opt.parts, errs[2] = choose("measure", *chosen, parts)
@@ -127,10 +135,11 @@ func parse(args []string, complaints io.Writer) (options, error) {
 	if *beside != "none" {
 		opt.beside, errs[4] = choose("beside", *beside, besides)
 	}
-	if *chosenFeatures == "all" {
-		opt.features = featureNames()
-	} else if *chosenFeatures != "" {
-		opt.features, errs[5] = choose("features", *chosenFeatures, featureNames())
+	if *chosenFeatures != "" {
+		opt.features, errs[5] = chooseFeatures(*chosenFeatures, opt.before != "")
+	}
+	if opt.rows, errs[7] = regexp.Compile(*rows); errs[7] != nil {
+		errs[7] = fmt.Errorf("-rows must be a regular expression, got %q: %w", *rows, errs[7])
 	}
 	f.Visit(func(given *flag.Flag) {
 		if opt.features != nil && !slices.Contains(featureFlags, given.Name) {
@@ -188,6 +197,8 @@ func (o *options) validate(rest []string) error {
 		return errors.New("-overload limits the leader's CPU time, and Redlock has no leader: leave it out of -beside")
 	case o.features != nil && o.compares(besideRedlock):
 		return errors.New("-features compares only with etcd: leave redlock out of -beside")
+	case o.beforeSource != "" && (o.before == "" || o.features == nil):
+		return errors.New("-before-source needs -before and -features")
 	case o.voters != 3 && o.voters != 5:
 		return fmt.Errorf("-voters must be 3 or 5, got %d", o.voters)
 	case o.share < 1:
@@ -208,7 +219,8 @@ func run(ctx context.Context, opt options, out io.Writer) (err error) {
 		return fmt.Errorf("make a directory for data: %w", err)
 	}
 	defer func() {
-		if logs, _ := filepath.Glob(filepath.Join(dir, "*.log")); err != nil && ctx.Err() == nil && (len(logs) > 0 || opt.features != nil) {
+		trials, _ := filepath.Glob(filepath.Join(dir, "*", "*.log"))
+		if logs, _ := filepath.Glob(filepath.Join(dir, "*.log")); err != nil && ctx.Err() == nil && len(logs)+len(trials) > 0 {
 			err = fmt.Errorf("%w (what the processes logged is in %s)", err, dir)
 			return
 		}
@@ -285,7 +297,7 @@ func startBeside(ctx context.Context, c *children, net loopback, p programs, opt
 	out, err := startAgentsAt(ctx, c, agents, opt.places)
 	if err == nil && opt.before != "" {
 		var before []*cluster
-		agents.name, agents.sidecar, agents.prefix, agents.host = "before", opt.before, "before-", net.hostsFrom(200)
+		agents.name, agents.sidecar, agents.prefix, agents.host = "before", filepath.Join(opt.before, "raftlock-sidecar"), "before-", net.hostsFrom(200)
 		before, err = startAgentsAt(ctx, c, agents, opt.places)
 		out = append(out, before...)
 	}

@@ -56,8 +56,8 @@ func TestEveryLineIsPrinted(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, args := range map[string]string{ // short names, because they are part of the sockets' paths
-		"builds": "-clients 1,17 -share 16 -contenders 2 -beside none -before " + sidecar,
-		"keys":   "-clients 1 -contenders 2 -measure acquire,hand-offs -encrypt -voters 3 -beside none -before " + sidecar,
+		"builds": "-clients 1,17 -share 16 -contenders 2 -beside none -before " + filepath.Dir(sidecar),
+		"keys":   "-clients 1 -contenders 2 -measure acquire,hand-offs -encrypt -voters 3 -beside none -before " + filepath.Dir(sidecar),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -214,6 +214,8 @@ func TestFlagsAreRefused(t *testing.T) {
 		"a peer twice":   "-beside etcd,etcd",
 		"no Redis":       "-beside redlock",
 		"no effect":      "-features audit -voters 3",
+		"bad pattern":    "-features audit -rows (",
+		"only a source":  "-features audit -before-source .",
 		"not built":      "-features audit,python",
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -247,6 +249,29 @@ func TestClustersTakeTurnsAtGoingFirst(t *testing.T) {
 	// The round that failed has a sample of ccc, and none of a to compare it with.
 	if got := strings.Join(r.cells(holderFigures[0]), " | "); got != "1.0 (1.0-1.0) | 2.0 (2.0-2.0) | 0.50 | 3.0 (3.0-3.0) | 0.33" {
 		t.Errorf("the row is %s", got)
+	}
+}
+
+func TestARowIsSlowerByItsShareOfSlowTurns(t *testing.T) {
+	cost := func(servers, client, elapsed float64) load.Cost {
+		return load.Cost{Micros: load.Use{Servers: servers, Client: client}, Elapsed: elapsed}
+	}
+	old := cost(5, 100, 100)
+	for name, c := range map[string]struct {
+		now  []load.Cost
+		want float64
+	}{
+		"within a tenth":  {[]load.Cost{cost(5, 109, 190), old}, 0},
+		"one outlier":     {[]load.Cost{cost(5, 900, 900), old, old, old}, 0.25},
+		"the client":      {[]load.Cost{cost(5, 111, 100)}, 1},
+		"the servers":     {[]load.Cost{cost(20, 80, 100)}, 1},
+		"idle servers":    {[]load.Cost{cost(9, 100, 100)}, 0},
+		"a wait, not CPU": {[]load.Cost{cost(5, 100, 210)}, 1},
+	} {
+		both := costs{{side: ours}: c.now, {side: before}: slices.Repeat([]load.Cost{old}, len(c.now))}
+		if got := both.slower("", 0); got != c.want {
+			t.Errorf("%s: the share is %v, want %v", name, got, c.want)
+		}
 	}
 }
 

@@ -3,20 +3,21 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/raftlock/raftlock/tests/bench/load"
 )
 
-const (
-	// Work is repeated until it has used -duration/budgetShare of CPU time.
-	budgetShare = 30
-	// besideTurns is how often a trial measures the unrelated lock.
-	besideTurns = 3
-)
+// In each turn, work is repeated until it has used -duration/budgetShare of CPU time.
+const budgetShare = 100
+
+// sizeVariable is an environment variable. If it is set, the program is one trial of that size.
+const sizeVariable = "RAFTLOCK_SPEED_SIZE"
 
 // trial measures one feature at one size, with servers of its own.
 type trial struct {
@@ -25,7 +26,9 @@ type trial struct {
 	net    loopback
 	all    *children
 	cancel func()
-	// control gets the same agents without the feature. Only the largest size has one.
+	// largest: this is the feature's largest size. Only then is an unrelated lock measured.
+	largest bool
+	// control gets the same agents without the feature. A comparison of two builds has none.
 	control *trial
 }
 
@@ -36,6 +39,30 @@ func newTrial(ctx context.Context, opt options, p programs, parent, feature stri
 	t.Feature, t.Size, t.Seed, t.Open = feature, size, opt.seed, openSubject
 	t.Client, t.Budget = os.Getpid(), opt.duration/budgetShare
 	return t
+}
+
+// serveTrial is the process of one trial, with the Go client that this program was built with.
+func serveTrial(opt options, size int, out io.Writer) error {
+	ctx, p, f := context.Background(), programs{sidecar: opt.sidecar, cli: opt.cli}, opt.features[0]
+	t := newTrial(ctx, opt, p, opt.dir, f.name, size)
+	if t.largest = size == slices.Max(f.sizes); t.largest && opt.before == "" {
+		t.control = newTrial(ctx, opt, p, opt.dir, f.name, 0)
+	}
+	return t.TakeTurns(os.Stdin, out, func() {
+		f.measure(t)
+		t.close()
+	})
+}
+
+// process says how to start the process that calls serveTrial.
+func (t *trial) process(opt options) startOptions {
+	return startOptions{
+		path: t.speed, env: []string{sizeVariable + "=" + strconv.Itoa(t.Size), "PYTHONPATH=" + t.python}, connected: true,
+		args: []string{
+			"-features", t.Feature, "-sidecar", t.sidecar, "-cli", t.cli, "-before", opt.before, "-dir", t.all.dir,
+			"-seed", strconv.FormatUint(t.Seed, 10), "-duration", opt.duration.String(),
+		},
+	}
 }
 
 // close ends the trial. It removes the directory unless the logs are needed.
@@ -74,7 +101,7 @@ func (t *trial) agent(env []string, flags ...string) bool {
 	}
 	i := len(t.Servers)
 	if i == 0 {
-		t.OK(writeKeyFile(t.path("key")))
+		t.OK(writeKeyFile(t.sidecar, t.path("key")))
 	}
 	metrics := t.net.host(1+i) + ":7952"
 	s, err := startAgent(t.all, agentOptions{
@@ -105,18 +132,20 @@ func (t *trial) connect(socket string) bool {
 // beside measures an unrelated lock. It takes turns with the control, because the machine's speed varies.
 func (t *trial) beside() {
 	c := t.control
-	if t.Err != nil || c == nil {
+	if t.Err != nil || !t.largest {
+		return
+	}
+	if c == nil {
+		t.Repeat(load.CostBeside, 1, t.Unrelated)
 		return
 	}
 	for range t.Servers {
 		c.agent(nil)
 	}
-	for range besideTurns {
-		c.Repeat(load.CostAlone, 1, c.Unrelated)
-		t.Repeat(load.CostBeside, 1, t.Unrelated)
+	for t.Turn(load.CostBeside, 1, t.Unrelated) && c.Turn(load.CostAlone, 1, c.Unrelated) {
+		t.Costs, c.Costs = append(t.Costs, c.Costs...), nil
 	}
 	t.OK(c.Err)
-	t.Costs = append(t.Costs, c.Costs...)
 }
 
 // command measures a command of the CLI. Its output must name at least that many locks.
@@ -126,16 +155,16 @@ func (t *trial) command(what string, items, names int, args ...string) {
 
 // check measures "config check".
 func (t *trial) check(what string, flags ...string) {
-	t.OK(writeKeyFile(t.path("key")))
+	t.OK(writeKeyFile(t.sidecar, t.path("key")))
 	flags = append(flags, "--key-file", t.path("key"), "--socket", t.path("check.sock"), "--admin-socket", t.path("check-admin.sock"))
 	t.Command(what, t.Size, 0, append([]string{t.sidecar, "config", "check", "--config="}, flags...)...)
 }
 
-// measureEtcd starts one server, and lets tests/bench/others run the trial.
-func (t *trial) measureEtcd() {
+// etcdProcess starts one server of etcd, and says how to start the process of tests/bench/others that runs the trial.
+func (t *trial) etcdProcess() startOptions {
 	e, err := startEtcd(t.Ctx, t.all, t.net, t.programs, 1, 1)
 	if !t.OK(err) {
-		return
+		return startOptions{}
 	}
 	t.Server, t.Servers = e.servers[0].address, pids(e.processes())
 	t.Metrics, t.RunJob = t.Server+"/metrics", e.lockCommand("", nil, "true")
@@ -143,7 +172,5 @@ func (t *trial) measureEtcd() {
 	t.Backup = []string{t.etcdctl, "--endpoints", t.Server, "snapshot", "save", t.path("backup")}
 	request, err := json.Marshal(&t.Trial)
 	t.OK(err)
-	if costs, err := t.Run(t.Ctx, t.others, "feature", string(request)); t.OK(err) {
-		t.OK(json.Unmarshal([]byte(costs), &t.Costs))
-	}
+	return startOptions{path: t.others, args: []string{"feature", string(request)}, connected: true}
 }
