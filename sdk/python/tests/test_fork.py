@@ -261,3 +261,27 @@ def test_first_bytes_carry_a_pidfd(monkeypatch: pytest.MonkeyPatch, in_os: bool)
     with open(f"/proc/self/fdinfo/{pidfd}") as info:
         assert f"Pid:\t{os.getpid()}\n" in list(info)
     os.close(pidfd)
+
+
+GEVENT_CHILD = """
+from gevent import monkey; monkey.patch_all()
+import os, sys, time, raftlock
+from raftlock._session import _thread_ids
+
+with raftlock.Client(sys.argv[1]) as client:
+    with client.lock("fork/gevent") as held:  # a lost lock would be logged, which hides the fault
+        pass
+    inherited = set(_thread_ids)
+    if os.fork() == 0:
+        with held._session._mutex:  # the agent's refusal does the same, but only after seconds
+            held._session.core.finish(raftlock.SessionEndedError("refused"))
+        while inherited <= _thread_ids:
+            time.sleep(0.001)
+        os._exit(0)
+    os.wait()
+"""
+
+
+def test_a_thread_of_the_parent_ends_quietly_in_a_child_of_gevent(agent):
+    pytest.importorskip("gevent")
+    assert "Traceback" not in outputs(script(GEVENT_CHILD, agent.socket))[1]
