@@ -12,7 +12,7 @@ import pytest
 from conftest import eventually, outputs, script
 
 import raftlock
-from raftlock import _turns
+from raftlock import _slow_writes, _turns
 
 
 @pytest.fixture(params=["memory", "file"])
@@ -95,6 +95,19 @@ def test_tasks_of_one_loop_do_not_write_together(tmp_path, twin):
     with raftlock.Guard(tmp_path / "tokens") as one, raftlock.Guard(tmp_path / "tokens") as two:
         first, second = asyncio.run(main(one, two if twin else one))
     assert (first, type(second)) == (None, RuntimeError)
+
+
+def test_a_task_that_writes_in_a_loop_lets_another_in(guard):
+    async def write(token, times):
+        for _ in range(times):
+            async with guard.writing("a", token):
+                pass
+
+    async def main():
+        return await asyncio.gather(write(1, 2), write(2, 1), return_exceptions=True)
+
+    busy, other = asyncio.run(main())
+    assert (type(busy), other) == (raftlock.StaleTokenError, None)
 
 
 def test_a_thread_of_a_pool_waits_for_a_block_that_it_has_begun_for_other_work(guard):
@@ -389,13 +402,90 @@ def test_the_process_that_waits_writes_next(tmp_path):
     waiting.release()
 
 
-def test_a_slow_write_is_logged(guard, caplog, monkeypatch):
+BUSY_WRITER = """
+import contextlib, sys, raftlock
+
+with raftlock.Guard(sys.argv[1]) as guard, contextlib.suppress(raftlock.StaleTokenError):
+    while True:
+        with guard.writing("a", 1):
+            print("written", flush=True)
+            sys.stdin.read()
+"""
+
+
+def test_a_process_that_writes_in_a_loop_lets_another_in(tmp_path):
+    async def write():
+        async with guard.writing("a", 2):
+            pass
+
+    async def main():
+        waiting = asyncio.create_task(write())
+        await asyncio.sleep(0)  # it has asked for the turn once
+        busy.stdin.close()  # from now on, the other process never pauses
+        await waiting
+
+    with script(BUSY_WRITER, str(tmp_path / "tokens")) as busy, raftlock.Guard(tmp_path / "tokens") as guard:
+        assert busy.stdout.readline() == "written\n"
+        asyncio.run(main())
+        assert (busy.stdout.read(), busy.stderr.read()) == ("", "")
+    assert os.listdir(tmp_path) == ["tokens"]
+
+
+def test_the_loop_runs_while_a_check_waits_for_the_file(tmp_path):
+    async def main():
+        other.execute("BEGIN EXCLUSIVE")
+        asyncio.get_running_loop().call_soon(other.rollback)
+        async with guard.writing("a", 1):
+            assert guard.highest("a") == 1
+
+    path = tmp_path / "tokens"
+    with raftlock.Guard(path) as guard, contextlib.closing(sqlite3.connect(path)) as other:
+        asyncio.run(main())
+
+
+def test_a_slow_write_is_logged_once(caplog, monkeypatch):
+    watcher = _slow_writes.SlowWrites(_turns.this_process())
+    monkeypatch.setattr(_turns, "slow_writes_of", lambda _: watcher)
+    monkeypatch.setattr(_slow_writes, "LOOK_EVERY", 0.001)
+    guard = raftlock.Guard(":memory:")
     with guard.writing("quick", 7):
         pass
-    monkeypatch.setattr(_turns, "SLOW_WRITE", 0.01)
+    eventually(lambda: not watcher._watching.locked())  # so the next write needs a new thread
+    monkeypatch.setattr(_slow_writes, "SLOW_WRITE", 0.01)
+
+    async def write():
+        async with guard.writing("slow task", 8):
+            eventually(lambda: "'slow task' with token 8" in caplog.text)
+
     with guard.writing("slow", 7):
         eventually(lambda: "'slow' with token 7" in caplog.text)
-    assert "quick" not in caplog.text
+        asyncio.run(write())
+    assert (caplog.text.count("'slow'"), "quick" in caplog.text) == (1, False)
+
+
+SLOW_AND_FORKED = """
+from gevent import monkey; monkey.patch_all()
+import logging, os, time, raftlock
+from raftlock import _slow_writes
+
+lines, _slow_writes.LOOK_EVERY = [], 0.001
+logging.getLogger("raftlock").addFilter(lambda record: lines.append(record.args[0]))
+with raftlock.Guard(":memory:").writing("parent", 1):
+    time.sleep(0)  # the greenlet that watches begins, and will survive the fork
+    if os.fork() == 0:
+        _slow_writes.SLOW_WRITE = 0.01
+        with raftlock.Guard(":memory:").writing("child", 1):
+            while "child" not in lines:
+                time.sleep(0.001)
+        print(lines, flush=True)
+        os._exit(0)
+    os.wait()
+"""
+
+
+def test_a_forked_child_logs_only_its_own_slow_writes():
+    pytest.importorskip("gevent")
+    assert outputs(script(SLOW_AND_FORKED)) == ("['child']\n", "")
 
 
 FORK_IN_C = """

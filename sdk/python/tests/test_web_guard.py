@@ -2,12 +2,10 @@
 
 import asyncio
 import gc
-import threading
 from wsgiref.util import setup_testing_defaults
 from wsgiref.validate import validator
 
 import pytest
-from conftest import eventually
 
 import raftlock
 from raftlock.web_guard import HEADER, ASGIGuard, WSGIGuard
@@ -172,8 +170,6 @@ def test_asgi_writes_to_one_resource_wait_for_each_other():
         return guarded._guard._state.turns
 
     turns = asyncio.run(main())
-    # The thread of the last check refers to its error, and so to the request, until it ends.
-    eventually(lambda: "raftlock-call" not in {thread.name for thread in threading.enumerate()})
     gc.collect()
     assert (dict(turns.queues), turns.writing) == (
         {},

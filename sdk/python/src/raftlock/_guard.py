@@ -119,8 +119,12 @@ class Guard:
     ) -> AsyncIterator[None]:
         write = Write(self, _validate(resource, token), token, is_request=is_request)
         async with self._turns().async_turn(write):
-            check = functools.partial(self.check, resource, token)  # it may wait for the disk
-            await asyncio.wrap_future(pool_for(id(self)).submit(check))
+            check = functools.partial(self.check, resource, token)
+            if self._path == ":memory:":  # a thread would double the CPU time of an ASGI request
+                await asyncio.sleep(0)  # as with a file, a task that writes in a loop lets others run
+                check()  # no check of this guard waits for a disk, so its mutex is soon free
+            else:
+                await asyncio.wrap_future(pool_for(id(self)).submit(check))
             yield
 
     def highest(self, resource: str) -> int:

@@ -3,21 +3,19 @@
 import asyncio
 import contextlib
 import contextvars
-import logging
 import threading
 import time
 import weakref
 from collections.abc import AsyncIterator, Hashable, Iterator
 
 from raftlock._adapting import current_caller
-from raftlock._log import log_later
 from raftlock._mutex import non_reentrant
 from raftlock._process import this_process
+from raftlock._slow_writes import slow_writes_of
 from raftlock._turn_file import TurnFile
 
-# In seconds: how often a write asks whether it has the turn, and how long it runs before it is logged.
+# In seconds: how often a write asks whether it has the turn.
 POLL_EVERY = 0.005
-SLOW_WRITE = 10.0
 # How many seconds a write with a higher token waits for the request that has started it.
 REQUEST_TIMEOUT = 10.0
 
@@ -61,9 +59,9 @@ class Turns:
     def __init__(self, path: str | None) -> None:
         self._path = path
         self._process = this_process()
-        self.mu = (
-            threading.RLock()
-        )  # guards everything below, and the files; never held during a wait or a sync
+        self._slow_writes = slow_writes_of(self._process)
+        # Guards everything below, and the files. It is never held during a wait or a sync.
+        self.mu = threading.RLock()
         self.ended = threading.Condition(self.mu)
         self.writing: dict[Hashable, Write] = {}  # who has the turn in this process, by key
         # Tasks queue here, by event loop and key, so that only the first one polls.
@@ -82,8 +80,8 @@ class Turns:
                 while not self._take_file(write):
                     _refuse_to_block_a_loop(write, "another process")
                     time.sleep(POLL_EVERY)
-            with _logged_if_slow(write):
-                yield
+            self._slow_writes.begin(write, write.resource, write.token)
+            yield
 
     @contextlib.asynccontextmanager
     async def async_turn(self, write: Write) -> AsyncIterator[None]:
@@ -96,8 +94,8 @@ class Turns:
                 await stack.enter_async_context(queue)
                 while not (self._take(write) and self._take_file(write)):
                     await asyncio.sleep(POLL_EVERY)
-            with _logged_if_slow(write):
-                yield
+            self._slow_writes.begin(write, write.resource, write.token)
+            yield
 
     def close_in_child(self) -> None:
         """Close the files that a forked child has inherited."""
@@ -115,6 +113,7 @@ class Turns:
             _enclosing.set(tuple(weakref.ref(block) for block in (*enclosing, write)))
             yield has_turn
         finally:
+            self._slow_writes.end(write)
             if self._process == this_process():  # else this is a child that was forked inside the block
                 with self.mu:  # a finalizer may end the block while its thread holds the mutex
                     self._leave(write)
@@ -190,17 +189,3 @@ def _refuse_to_block_a_loop(write: Write, writer: str) -> None:
             f"{writer} is writing to {write.resource!r}, and waiting would block the event loop;"
             " use async with guard.writing(...)"
         )
-
-
-@contextlib.contextmanager
-def _logged_if_slow(write: Write) -> Iterator[None]:
-    message = "the guarded write to %r with token %d still runs after %g s, and blocks all other writes to it"
-    line = (logging.WARNING, message, write.resource, write.token, SLOW_WRITE)
-    timer = threading.Timer(SLOW_WRITE, log_later, line)
-    timer.name, timer.daemon = "raftlock-guard", True
-    with contextlib.suppress(RuntimeError):  # no thread can start while the process exits
-        timer.start()
-    try:
-        yield
-    finally:
-        timer.cancel()
