@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -265,6 +264,12 @@ type Filter struct {
 // set After to next to get the following page. Each call limits the locks scanned and the bytes
 // returned, so a page may be short or empty although next is set.
 func (v *View) List(f Filter) (page []LockInfo, next string) {
+	next = v.Each(f, func(i LockInfo) { page = append(page, i) })
+	return page, next
+}
+
+// Each is like List, but calls found for each lock of the page.
+func (v *View) Each(f Filter, found func(LockInfo)) (next string) {
 	limit := f.Limit
 	if limit <= 0 {
 		limit = listDefault
@@ -274,7 +279,7 @@ func (v *View) List(f Filter) (page []LockInfo, next string) {
 		f.Prefix = start
 	}
 	v = v.withOwnKeys()
-	scanned, bytes, last := 0, 0, f.After
+	scanned, count, bytes, last := 0, 0, 0, f.After
 	walk := v.locksFrom
 	if f.Contested {
 		walk = v.contestedFrom
@@ -286,22 +291,19 @@ func (v *View) List(f Filter) (page []LockInfo, next string) {
 		if f.After != "" && l.name <= f.After {
 			return true
 		}
-		if len(page) == limit || scanned == listScan || bytes >= listBytes {
+		if count == limit || scanned == listScan || bytes >= listBytes {
 			next = last
 			return false
 		}
 		scanned, last = scanned+1, l.name
 		if v.matchesFilter(l, f) {
-			if len(page) == listDefault {
-				page = slices.Grow(page, limit-len(page)) // saves a tenth of a long list's CPU time
-			}
-			found := v.describe(l)
-			page = append(page, found)
-			bytes += pageBytes(found)
+			i := v.describe(l)
+			count, bytes = count+1, bytes+pageBytes(i)
+			found(i)
 		}
 		return true
 	})
-	return page, next
+	return next
 }
 
 // withOwnKeys returns a copy of the view for one goroutine. Its searches allocate no keys.

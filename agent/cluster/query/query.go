@@ -60,15 +60,13 @@ func From(view *fsm.View, q *linkpb.Query) *linkpb.QueryAnswer {
 			a.Locks = append(a.Locks, l)
 		}
 	case *linkpb.Query_List:
-		page, next := view.List(filter(q.List))
-		for _, i := range page {
+		a.Next = view.Each(filter(q.List), func(i fsm.LockInfo) {
 			l := lockInfo(i, view)
 			if q.List.People {
 				addPeople(l, i, view, peopleInListMax)
 			}
 			a.Locks = append(a.Locks, l)
-		}
-		a.Next = next
+		})
 	case *linkpb.Query_Sessions:
 		page, next := view.Sessions(sessionFilter(q.Sessions))
 		for _, i := range page {

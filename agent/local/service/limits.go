@@ -4,11 +4,10 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/agent/local/audit"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm/command"
 )
 
 // Limiter limits the requests that each identity makes to this agent. Its methods are
@@ -39,16 +38,26 @@ type Memory interface {
 }
 
 // entryBytes is the memory overhead of a lock, holder, waiter or metadata pair in an answer, beyond
-// its encoded size.
-const entryBytes = 192
+// its texts.
+const entryBytes = 224
 
-// pageBytes estimates the memory of an answer that is made from a page of locks.
-func pageBytes(page *linkpb.QueryAnswer) int {
-	entries := 0
+// pageBytes estimates the memory of an answer that is made from a page of locks. proto.Size would add a tenth to
+// the CPU time of a list.
+func pageBytes(page *linkpb.QueryAnswer) (n int) {
+	who := func(h *command.Holder) int { return entryBytes + len(h.GetOwner()) + len(h.GetAgent()) }
 	for _, l := range page.Locks {
-		entries += 2 + len(l.HeldBy) + len(l.Queue) + len(l.Metadata)
+		n += entryBytes + len(l.Lock) + who(l.Holder) + len(l.Identity) + len(l.Command)
+		for _, h := range l.HeldBy {
+			n += who(h.Holder) + len(h.Identity) + len(h.Command) + len(h.WaitsFor) + len(h.WaitsForOwner)
+		}
+		for _, w := range l.Queue {
+			n += who(w.Waiter) + len(w.Identity) + len(w.Command)
+		}
+		for _, p := range l.Metadata {
+			n += entryBytes + len(p.Key) + len(p.Value)
+		}
 	}
-	return proto.Size(page) + entries*entryBytes
+	return n
 }
 
 func (s *API) countMemory(ctx context.Context, n int) {

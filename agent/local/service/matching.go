@@ -84,7 +84,7 @@ func (d *Admin) logReleased(ctx context.Context, q *api.ForceReleaseHoldsRequest
 // matches returns the holds of a lock that q selects.
 func matches(q *api.FindHoldsRequest, l *linkpb.LockInfo) (found []*api.MatchingHold) {
 	for _, h := range holdersOf(l) {
-		by := holderWithUser(l.Lock, h.Holder, h.Identity)
+		by := holderWithUser(h.Holder, h.Identity)
 		hold := &api.MatchingHold{Lock: l.Lock, Owner: by.Owner, User: by.User, Token: by.Token, Kept: isGone(h), Plain: isPresent(h) && len(by.Session) == 0}
 		if !selects(q, hold) {
 			continue

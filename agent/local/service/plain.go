@@ -1,7 +1,6 @@
 package service
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/hex"
@@ -198,7 +197,7 @@ func (s *API) take(ctx context.Context, a *command.PlainAcquire, terms *command.
 	case err != nil:
 		return nil, s.refusal(err, changes)
 	}
-	if no := answered(a.Lock, r.Result); no != nil {
+	if no := answered(r.Result); no != nil {
 		return nil, no
 	}
 	return s.plainLock(a.Lock, a.Owner, r), nil
@@ -267,7 +266,7 @@ func (s *API) Renew(ctx context.Context, q *api.RenewRequest) (*api.RenewRespons
 		if err != nil {
 			return nil, s.refusal(err, changes)
 		}
-		if no := answered(q.Lock, r.Result); no != nil {
+		if no := answered(r.Result); no != nil {
 			return nil, no
 		}
 		if l := s.plainLock(q.Lock, owner, r); s.ahead(l) {
@@ -312,7 +311,7 @@ func (s *API) release(ctx context.Context, q *api.ReleaseRequest, by plain.Relea
 		return nil, s.refusal(err, changes)
 	}
 	if !r.Released() {
-		return nil, answered(q.Lock, r.Result)
+		return nil, answered(r.Result)
 	}
 	if s.cfg.Policy != nil {
 		s.cfg.Policy.Release(q.Lock, owner, token)
@@ -350,7 +349,7 @@ func (s *API) ownerOf(ctx context.Context, lock string, token uint64) (string, e
 	if len(r.Locks) > 0 {
 		held = r.Locks[0].Holder
 	}
-	shown := apiHolder(lock, held)
+	shown := apiHolder(held)
 	switch {
 	case len(held.GetSession()) == 0:
 		err = refusedFor(api.Reason_REASON_NOT_HELD, "nobody holds the lock", nil)
@@ -426,10 +425,10 @@ func (s *API) ahead(l *api.PlainLock) bool {
 
 // answered returns the gRPC error for a failed plain request, or nil on success. A revoked hold is
 // a failure: it cannot be renewed, and this agent may not know its holder deadline.
-func answered(lock string, r *command.Result) error {
+func answered(r *command.Result) error {
 	switch {
 	case r.Code != command.Code_CODE_OK:
-		return refusedFor(translate.Reason(r.Code), translate.Detail(r), apiHolder(lock, r.Holder))
+		return refusedFor(translate.Reason(r.Code), translate.Detail(r), apiHolder(r.Holder))
 	case len(r.Standings) == 1 && r.Standings[0].Revoked:
 		return refusedFor(api.Reason_REASON_REVOKED, fmt.Sprintf(
 			"the lock with token %d has been revoked and cannot be renewed", r.Standings[0].Token), nil)
@@ -439,12 +438,12 @@ func answered(lock string, r *command.Result) error {
 
 // apiHolder describes the holder of a lock to applications. A plain hold belongs to
 // an implicit session, which is an internal detail, so its id is left out.
-func apiHolder(lock string, h *command.Holder) *api.Holder {
+func apiHolder(h *command.Holder) *api.Holder {
 	if h == nil {
 		return nil
 	}
 	out := &api.Holder{Owner: h.Owner, Agent: h.Agent, Token: h.Token, Permit: h.Permit}
-	if id := command.PlainID(h.Owner, lock); !bytes.Equal(id[:], h.Session) {
+	if h.Agent != "" { // a plain hold has none, and its session is not shown
 		out.Session = h.Session
 	}
 	if len(h.Session) == 0 {

@@ -389,8 +389,8 @@ func boundedBy(ctx context.Context, fallback time.Duration) (context.Context, co
 
 // holderWithUser is apiHolder with the user, whose identity a replica has reported. The owner of a
 // session is its user.
-func holderWithUser(lock string, h *command.Holder, identity string) *api.Holder {
-	out := apiHolder(lock, h)
+func holderWithUser(h *command.Holder, identity string) *api.Holder {
+	out := apiHolder(h)
 	if out == nil {
 		return nil
 	}
@@ -404,14 +404,14 @@ func holderWithUser(lock string, h *command.Holder, identity string) *api.Holder
 func apiLock(l *linkpb.LockInfo) *api.LockInfo {
 	out := &api.LockInfo{
 		Name: l.Lock, Held: l.Holder != nil, Waiters: l.Waiters, Revoked: l.Revoked, TtlNanos: l.TtlNanos,
-		Holder: holderWithUser(l.Lock, l.Holder, l.Identity), LeaseLeftNanos: l.LeaseLeftNanos,
+		Holder: holderWithUser(l.Holder, l.Identity), LeaseLeftNanos: l.LeaseLeftNanos,
 		Mode: api.Mode(l.Holder.GetMode()), Holders: l.Holders, KeptNanos: l.KeptNanos,
 	}
 	if out.Holder != nil {
 		out.Holder.Permits, out.Holder.Pid, out.Holder.Command = l.Permits, l.Pid, l.Command
 	}
 	for _, h := range l.HeldBy {
-		holder := holderWithUser(l.Lock, h.Holder, h.Identity)
+		holder := holderWithUser(h.Holder, h.Identity)
 		holder.WaitsFor, holder.WaitsForOwner = h.WaitsFor, h.WaitsForOwner
 		holder.LeaseLeftNanos, holder.HeldNanos = h.LeaseLeftNanos, h.HeldNanos
 		holder.HeldAtLeastNanos, holder.Pid, holder.Permits, holder.Command = h.HeldAtLeastNanos, h.Pid, h.Permits, h.Command
@@ -421,7 +421,7 @@ func apiLock(l *linkpb.LockInfo) *api.LockInfo {
 		out.HeldBy = append(out.HeldBy, holder)
 	}
 	for _, w := range l.Queue {
-		by := holderWithUser(l.Lock, w.Waiter, w.Identity)
+		by := holderWithUser(w.Waiter, w.Identity)
 		out.Queue = append(out.Queue, &api.Waiter{
 			Session: by.Session, Owner: by.Owner, Agent: by.Agent, User: by.User, Priority: w.Priority, Mode: api.Mode(w.Waiter.Mode),
 			WaitedNanos: w.WaitedNanos, ExpectedWaitNanos: w.ExpectedWaitNanos, Pid: w.Pid, Command: w.Command,
