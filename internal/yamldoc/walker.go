@@ -25,8 +25,8 @@ type Walker struct {
 	Normalize func(key string) string
 
 	path  string
-	lines []string
-	key   string // whose value is being read
+	lines []string // each with its \n
+	key   string   // whose value is being read
 	errs  []error
 }
 
@@ -48,7 +48,7 @@ func (w *Walker) Fail(n *yaml.Node, format string, args ...any) {
 // invisible returns a sentence about the last invisible character in the lines first to last, or "".
 func (w *Walker) invisible(first, last int) string {
 	for line := last; line >= first; line-- {
-		text := w.lines[line-1]
+		text := strings.TrimSuffix(w.lines[line-1], "\n")
 		if i := strings.LastIndexFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }); i >= 0 {
 			return fmt.Sprintf(". Line %d has a tab or another invisible character, %+.1q: use plain spaces", line, text[i:])
 		}

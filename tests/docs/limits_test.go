@@ -72,6 +72,7 @@ func TestLimitsPageIsTheCode(t *testing.T) {
 		"line of":                                                            size("agent/local/lines/conn.go", "lineBytesMax") + " for `hello`, otherwise " + size("agent/local/lines/messages.go", "requestBytesMax"),
 		"JSON lines that the client has not read":                            size("agent/local/lines/conn.go", "unsentBytesMax"),
 		"file that `raftlock tenant hash`":                                   size("cmd/internal/cli/tenant.go", "tenantFileBytesMax"),
+		"values in a YAML file":                                              count("internal/yamldoc/size.go", "valuesMax") + "; each " + count("internal/yamldoc/size.go", "valueBytes") + " bytes",
 		"path of a socket":                                                   count("uds/os_native.go", "pathBytesMax") + " bytes",
 		"handshakes at the peer and gossip ports":                            count("internal/handshakelimit/gate.go", "slotsMax") + ", or a quarter",
 		"handshakes that are sending a certificate":                          count("agent/trust/unproved.go", "largeProofsMax"),
