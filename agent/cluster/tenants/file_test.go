@@ -148,3 +148,10 @@ func TestRemarksHaveNoSecret(t *testing.T) {
 		t.Errorf("got %+v, %v", f, err)
 	}
 }
+
+func TestAliasesRepeatNoRemark(t *testing.T) {
+	f, err := parse("f", "tenants: {a: {locks: [a/, &odd /c/]}, b: {locks: [b/, *odd]}}")
+	if err != nil || len(f.remarks) != 1 {
+		t.Errorf("got %+v, %v", f, err)
+	}
+}

@@ -20,7 +20,7 @@ func Parse(file, text string) (*Policy, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &reader{Walker: w, policy: &Policy{file: file}}
+	r := &reader{Walker: w, policy: &Policy{file: file}, checked: map[wordPattern]string{}}
 	p := r.policy
 	r.Fields(top, yamldoc.Fields{
 		"rules": func(n *yaml.Node) {
@@ -53,6 +53,14 @@ type reader struct {
 	unquoted [][]typo
 	// recent has those since the current rule began.
 	recent []typo
+	// checked has the text of each pattern's typo, or "", so that aliases repeat neither the search nor the warning.
+	checked map[wordPattern]string
+}
+
+// A wordPattern is a pattern with the word of the file that has it.
+type wordPattern struct {
+	word    *yaml.Node
+	pattern string
 }
 
 // A typo is a word that probably matches nothing.
@@ -61,14 +69,18 @@ type typo struct {
 	text string
 }
 
-// warn records a probable typo in word. It does nothing if reason is empty.
-func (r *reader) warn(word *yaml.Node, reason string) {
-	if reason == "" {
-		return
+// warn records a probable typo in a word's pattern, if findTypo gives a reason.
+func (r *reader) warn(word *yaml.Node, pattern string, findTypo func(pattern string) string) {
+	key := wordPattern{word, pattern}
+	text, known := r.checked[key]
+	if !known {
+		if reason := findTypo(pattern); reason != "" {
+			text = fmt.Sprintf("%q probably matches nothing, because it %s", word.Value, reason)
+			r.policy.typos = append(r.policy.typos, fmt.Sprintf("%s:%d: %s", r.policy.file, word.Line, text))
+		}
+		r.checked[key] = text
 	}
-	text := fmt.Sprintf("%q probably matches nothing, because it %s", word.Value, reason)
-	r.policy.typos = append(r.policy.typos, fmt.Sprintf("%s:%d: %s", r.policy.file, word.Line, text))
-	if word.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) == 0 {
+	if text != "" && word.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) == 0 {
 		r.recent = append(r.recent, typo{word, text})
 	}
 }
@@ -157,7 +169,7 @@ func (r *reader) locks(n *yaml.Node) (patterns []string) {
 		if complaint := command.ValidNameAs("invalid lock name", word.Value); complaint != "" {
 			r.Fail(word, "%s, got %.60q", complaint, word.Value)
 		}
-		r.warn(word, typoInLocks(word.Value))
+		r.warn(word, word.Value, typoInLocks)
 		patterns = append(patterns, word.Value)
 	}
 	if isEmptyList(n) {
@@ -192,9 +204,9 @@ func (r *reader) who(n *yaml.Node) (who []selector) {
 		case s.kind == unit && !strings.ContainsAny(s.value, ".*"):
 			r.Fail(word, "%q: write the unit's whole name, such as unit:%s.service", word.Value, s.value)
 		case s.kind == unit:
-			r.warn(word, typoIn(s.value))
+			r.warn(word, s.value, typoIn)
 		case s.kind == pod:
-			r.warn(word, typoInPod(s.value))
+			r.warn(word, s.value, typoInPod)
 		}
 		if n, ok := number(s.value); ok {
 			s.id, s.answered = ID{Number: n, Exists: true}, true
@@ -217,10 +229,12 @@ func number(text string) (uint32, bool) {
 func (r *reader) verbs(n *yaml.Node) []Verb {
 	verbs := []Verb{}
 	for _, word := range r.Words(n) {
-		if !slices.Contains(Verbs, Verb(word.Value)) {
+		switch v := Verb(word.Value); {
+		case !slices.Contains(Verbs, v):
 			r.Fail(word, "unknown permission %.40q: write take, read or force-release. A holder may always renew and release", word.Value)
+		case !slices.Contains(verbs, v): // each decision reads the list
+			verbs = append(verbs, v)
 		}
-		verbs = append(verbs, Verb(word.Value))
 	}
 	return verbs
 }

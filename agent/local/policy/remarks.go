@@ -15,11 +15,13 @@ import (
 // returned by WithIDs. Each kind is capped by itself, so that none crowds out another.
 func (p *Policy) Remarks() []string {
 	var missing []string
+	named := map[selector]bool{} // aliases repeat them
 	for _, who := range p.selectors() {
 		for _, s := range who {
-			if !s.isMissing() {
+			if !s.isMissing() || named[s] {
 				continue
 			}
+			named[s] = true
 			remark := fmt.Sprintf("%s:%d: %s does not exist on this host, so it fits nobody here", p.file, s.line, s)
 			if typo := typoIn(s.value); typo != "" {
 				remark += ". It " + typo

@@ -83,3 +83,17 @@ func TestWarningsAreCappedAndHaveNoSecret(t *testing.T) {
 		t.Errorf("got %q", remarks)
 	}
 }
+
+func TestAliasesRepeatNoWarning(t *testing.T) {
+	p := parsed(t, "rules:\n- {locks: &l [bank/], who: &w [user:nobody], may: read}\nquotas:\n- {locks: *l, who: *w, held: 1}\n")
+	if remarks := p.WithIDs(map[Name]ID{{Name: "nobody"}: {}}).Remarks(); len(remarks) != 2 {
+		t.Errorf("got %q", remarks)
+	}
+}
+
+func TestATypoIsAnErrorInARuleThatRepeatsIt(t *testing.T) {
+	_, err := Parse("p.yaml", "rules:\n- {locks: &l [bank/], who: user:1, may: take}\n- {locks: *l, who: anyone, may: []}\n- {who: anyone, may: take}\n")
+	if err == nil || !strings.Contains(err.Error(), "Line 4 allows more") {
+		t.Errorf("got %v", err)
+	}
+}
