@@ -195,8 +195,10 @@ func (o Options) validateFounding(bad complain) {
 	default:
 		bad(n > 0, "--initial", "lists %d agents, but a cluster starts with 1, 3 or 5 voters: name only those, and the other agents join them", n)
 	}
-	for i, name := range o.Initial {
-		bad(name == "" || slices.Contains(o.Initial[:i], name), "--initial", "has the duplicate or empty name %q: name each agent once", name)
+	listed := map[string]bool{}
+	for _, name := range o.Initial {
+		bad(name == "" || listed[name], "--initial", "has the duplicate or empty name %q: name each agent once", name)
+		listed[name] = true
 	}
 	bad(o.Role == RoleForwarder && slices.Contains(o.Initial, o.Name), "--initial", "lists this agent (%s) as a voter, but --role forwarder never votes: remove --initial if the cluster is already founded, and --role forwarder otherwise", o.Name)
 	bad(o.Role == RoleForwarder && o.PreferLeader, "--prefer-leader", "is for agents that may vote, but --role forwarder never votes: remove one of the two flags")
