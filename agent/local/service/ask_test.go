@@ -20,7 +20,7 @@ var someSession = []byte("0123456789abcdef")
 func lockOf(mode command.Mode, tokens ...uint64) *linkpb.LockInfo {
 	l := &linkpb.LockInfo{Lock: "x", Holders: uint64(len(tokens))}
 	for i, token := range tokens {
-		h := &command.Holder{Session: someSession, Owner: "o", Token: token, Mode: mode, Permit: uint32(i)}
+		h := &command.Holder{Session: someSession, Owner: "o", Agent: "a", Token: token, Mode: mode, Permit: uint32(i)}
 		l.HeldBy = append(l.HeldBy, &linkpb.LockHolder{Holder: h})
 	}
 	if l.Holder = l.HeldBy[0].Holder; len(tokens) == 1 {
