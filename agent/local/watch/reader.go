@@ -24,9 +24,14 @@ type Reader struct {
 // Reader returns a reader of the locks with a prefix, which begins after a position. If after is nil, it
 // begins at a recent position. ctx limits only how long Reader waits for a leader. Close must follow.
 func (h *Hub) Reader(ctx context.Context, prefix string, after *Position) (*Reader, error) {
-	now, err := h.newest(ctx) // without a leader, this fails like any other read
-	if err != nil {
-		return nil, err
+	// Without a leader, newest fails like any other read. A watcher that begins with a list finds that out
+	// there, so it saves the round trip unless it would wait for the hub's first poll.
+	var now *linkpb.LockChanges
+	if after != nil || !h.isFollowing() {
+		var err error
+		if now, err = h.newest(ctx); err != nil {
+			return nil, err
+		}
 	}
 	log, done, err := h.watch(ctx, prefix)
 	if err != nil {
