@@ -2,6 +2,7 @@ package fence
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -36,6 +37,41 @@ func BenchmarkOneHolder(b *testing.B) {
 				}
 				all.Wait()
 				b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "transactions/s")
+			})
+		}
+	}
+}
+
+// BenchmarkResources times a transaction that only checks a token, in stores that know few and many resources. It
+// takes turns with an unfenced query, which shows the time of the client and of the round trip.
+func BenchmarkResources(b *testing.B) {
+	for _, s := range []store{startPostgres(b), startMySQL(b), startRedis(b)} {
+		random, token := rand.New(rand.NewPCG(1, 0)), 1
+		var names []string
+		for _, size := range []int{100, 10_000} {
+			b.Run(fmt.Sprint(s.Kind, "/", size), func(b *testing.B) {
+				c, unfenced := s.connect(b), "BEGIN;SELECT 1;COMMIT;"
+				if s.Kind == redis {
+					unfenced = "PING"
+				}
+				for len(names) < size {
+					names = append(names, fmt.Sprintf("%016x", random.Uint64()))
+					c.run(s.alone(names[len(names)-1], token))
+				}
+				var took [3][]float64
+				for b.Loop() {
+					token++
+					fenced := s.alone(names[random.IntN(size)], token)
+					for i, statement := range []string{unfenced, fenced, fenced} {
+						began := time.Now()
+						c.run(statement)
+						took[i] = append(took[i], 1000*time.Since(began).Seconds())
+					}
+				}
+				for i, way := range []string{"unfenced", "higher-token", "same-token"} {
+					slices.Sort(took[i])
+					b.ReportMetric(took[i][len(took[i])/2], way+"-median-ms")
+				}
 			})
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -16,6 +17,7 @@ import (
 )
 
 const (
+	python      = ".bin/python/bin/python"
 	scriptBatch = 20
 	// compilerWarmUp is how many batches Node.js and Java run before each measurement, so that most of their code is compiled.
 	compilerWarmUp = 50
@@ -28,32 +30,45 @@ const (
 // It answers each line with an empty one.
 func script(warmUp int, path string, args ...string) func(*trial) {
 	return func(t *trial) {
-		if t.agent(nil) {
-			t.driveScript(warmUp, startOptions{path: path, args: append(args, strconv.Itoa(t.Size)), env: []string{"RAFTLOCK_SOCKET=" + t.Server}, connected: true})
+		if !t.agent(nil) {
+			return
+		}
+		ask := t.startScript(path, append(args, strconv.Itoa(t.Size))...)
+		for _, row := range [][2]string{{"lock", "lock and release"}, {"wait", "lock among 2 contenders"}, {"lead", "term of a leader"}} {
+			batch := func() error { _, err := ask(row[0] + "\n"); return err }
+			t.OK(load.Times(warmUp, batch))
+			t.Repeat(row[1], scriptBatch, batch)
+		}
+		if held, err := t.App.List(t.Ctx, "held/"); t.OK(err) && held != t.Size {
+			t.OK(fmt.Errorf("the program holds %d locks, want %d", held, t.Size))
 		}
 	}
 }
 
-func (t *trial) driveScript(warmUp int, o startOptions) {
-	p, err := t.all.start("client", o)
-	if !t.OK(err) {
-		return
+// pythonHelpers measures a part of clients/helpers.py, which gets a file with the names of its resources or locks. Its first
+// line has its rows, separated by tabs. For each row that it reads, it does that work 20 times, and answers with an empty line.
+func (t *trial) pythonHelpers(part string) {
+	ask := t.startScript(python, "-B", "tests/bench/speed/clients/helpers.py", part, t.write("names", strings.Join(t.Names(), "\n")))
+	rows, err := ask("")
+	t.OK(err)
+	for row := range strings.SplitSeq(strings.TrimSpace(rows), "\t") {
+		t.Repeat(row, scriptBatch, func() error { _, err := ask(row + "\n"); return err })
 	}
-	defer context.AfterFunc(t.Ctx, func() { _ = p.cmd.Process.Kill() })()
+}
+
+// startScript starts a program as the trial's client. ask writes to it, and returns its next line.
+func (t *trial) startScript(path string, args ...string) (ask func(string) (string, error)) {
+	p, err := t.all.start("client", startOptions{path: path, args: args, env: []string{"RAFTLOCK_SOCKET=" + t.Server}, connected: true})
+	if !t.OK(err) {
+		return func(string) (string, error) { return "", err }
+	}
 	t.Client = p.cmd.Process.Pid
 	answers := bufio.NewReader(p.stdout)
-	for _, row := range [][2]string{{"lock", "lock and release"}, {"wait", "lock among 2 contenders"}, {"lead", "term of a leader"}} {
-		batch := func() (err error) {
-			if _, err = fmt.Fprintln(p.stdin, row[0]); err == nil {
-				_, err = answers.ReadString('\n')
-			}
-			return err
+	return func(text string) (string, error) {
+		if _, err := io.WriteString(p.stdin, text); err != nil {
+			return "", err
 		}
-		t.OK(load.Times(warmUp, batch))
-		t.Repeat(row[1], scriptBatch, batch)
-	}
-	if held, err := t.App.List(t.Ctx, "held/"); t.OK(err) && held != t.Size {
-		t.OK(fmt.Errorf("the program holds %d locks, want %d", held, t.Size))
+		return answers.ReadString('\n')
 	}
 }
 

@@ -6,15 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/election"
+	"github.com/raftlock/raftlock/sdk/go/locker"
 	"github.com/raftlock/raftlock/tests/bench/load"
 )
 
@@ -28,7 +31,7 @@ type feature struct {
 }
 
 var features = []feature{
-	{"locks", []int{1000, 10_000, 100_000}, "held locks", byDefault(common, moreReads, jsonClient)},
+	{"locks", []int{1000, 10_000, 100_000}, "held locks", byDefault(common, moreReads, patternReads, jsonClient)},
 	{"plain", []int{160, 16_000}, "plain locks", byDefault(plainLocks)},
 	{"kept", []int{100, 10_000}, "locks kept for a minimum time", byDefault(keptLocks)},
 	{"shared", []int{40, 4000}, "readers", byDefault(holders(raftlock.PlainAcquire{Shared: true}))},
@@ -39,15 +42,22 @@ var features = []feature{
 	{"observers", []int{10, 1000}, "observed elections", byDefault(observers)},
 	{"watches", []int{10, 1000}, "watches of different prefixes", byDefault(common)},
 	{"deliveries", []int{10, 1000}, "watches of one prefix", byDefault(common)},
-	{"forwarded", []int{10, 1000}, "watches of one prefix at a forwarder", byDefault(forwardedWatches)},
+	{"forwarded", []int{10, 1000}, "watches of one prefix at a forwarder", byDefault(forwarder, commonAs("deliveries"))},
+	{"started", []int{10, 1000}, "watches of different prefixes at a forwarder", byDefault(forwarder, commonAs("watches"))},
+	{"resumed", []int{3, 300}, "watches of one prefix at a forwarder", byDefault(forwarder, resumedWatches)},
+	{"patterns", []int{10, 1000}, "watches of different patterns", byDefault(patternWatches)},
+	{"adapters", []int{10, 1000}, "held locks", adapters},
+	{"guards", []int{1000, 100_000}, "resources", guards},
 	{"history", []int{80, 800, 8000}, "ended holds", byDefault(history)},
 	{"policies", []int{100, 1000, 10_000}, "rules", policies},
 	{"tenants", []int{100, 1000, 10_000}, "tenants", manyTenants},
 	{"audit", []int{1}, "audit log", audit},
 	{"metrics", []int{32}, "patterns of --metrics-locks", metrics},
 	{"traces", []int{100}, "percent of requests traced", traces},
-	{"python", []int{10, 1000}, "held locks", script(1, ".bin/python/bin/python", "-B", "tests/bench/speed/clients/bench.py", "threads")},
-	{"asyncio", []int{10, 1000}, "held locks", script(1, ".bin/python/bin/python", "-B", "tests/bench/speed/clients/bench.py", "asyncio")},
+	{"python", []int{10, 1000}, "held locks", script(1, python, "-B", "tests/bench/speed/clients/bench.py", "threads")},
+	{"asyncio", []int{10, 1000}, "held locks", script(1, python, "-B", "tests/bench/speed/clients/bench.py", "asyncio")},
+	{"python-adapters", []int{10, 1000}, "held locks of each adapter", func(t *trial) { t.agent(nil); t.pythonHelpers("adapters") }},
+	{"python-guards", []int{100, 10_000}, "resources", func(t *trial) { t.pythonHelpers("guards") }},
 	{"node", []int{10, 1000}, "held locks", script(compilerWarmUp, "node", "tests/bench/speed/clients/bench.mjs")},
 	{"java", []int{10, 1000}, "held locks", script(compilerWarmUp, "java", "-XX:-UsePerfData", "-cp", "sdk/java/target/classes:sdk/java/target/test-classes", "com.github.raftlock.Bench")},
 }
@@ -55,8 +65,10 @@ var features = []feature{
 // checkClientsAreBuilt fails if one of these features needs a client that make has not built.
 func checkClientsAreBuilt(chosen []feature) error {
 	for _, c := range []struct{ feature, file, target string }{
-		{"python", ".bin/python/bin/python", "python-venv"},
-		{"asyncio", ".bin/python/bin/python", "python-venv"},
+		{"python", python, "python-venv"},
+		{"asyncio", python, "python-venv"},
+		{"python-adapters", python, "python-venv"},
+		{"python-guards", python, "python-venv"},
 		{"node", ".bin/drivers/node", "node-driver"},
 		{"java", ".bin/drivers/java", "java-driver"},
 	} {
@@ -82,11 +94,23 @@ func byDefault(steps ...func(*trial)) func(*trial) {
 // common measures what etcd has too.
 func common(t *trial) { load.Features[t.Feature](&t.Trial) }
 
+// commonAs is common for another feature's name.
+func commonAs(name string) func(*trial) { return func(t *trial) { load.Features[name](&t.Trial) } }
+
 func moreReads(t *trial) {
 	t.Listing("list of contested locks, for each lock", t.Size, 0, func() (int, error) { return t.app().list(t.Ctx, raftlock.Filter{Contested: true}) })
 	t.command("ls --all --json, for each lock", t.Size, t.Size, "ls", "--all", "--json")
 	t.command("ls --by-user, for each lock", t.Size, 0, "ls", "--by-user")
 	t.command("status", 1, 0, "status", "--want", "serving")
+}
+
+func patternReads(t *trial) {
+	name := t.Names()[0]
+	list := func(pattern string) func() (int, error) {
+		return func() (int, error) { return t.app().list(t.Ctx, raftlock.Filter{Pattern: pattern}) }
+	}
+	t.Listing("list of a pattern with a fixed start and one lock", 1, 1, list(name+"*"))
+	t.Listing("list of a pattern without a fixed start, for each lock", t.Size, 1, list("*"+name))
 }
 
 func plainLocks(t *trial) {
@@ -157,9 +181,51 @@ func observers(t *trial) {
 	})
 }
 
-func forwardedWatches(t *trial) {
-	if t.agent(nil) {
-		load.Features["deliveries"](&t.Trial)
+// forwarder starts a second agent, at which the later steps are taken.
+func forwarder(t *trial) { t.agent(nil) }
+
+// resumedWatches measures how the watches of a host resume together, after a change that nobody there has watched.
+func resumedWatches(t *trial) {
+	next, stop := iter.Pull2(t.app().client.Watch(t.Ctx, raftlock.WatchFilter{Prefix: "other/"})) // it goes on watching
+	defer stop()
+	current, err, _ := next()
+	t.OK(err)
+	names := t.Names()
+	// After some busy seconds, a forwarder fetches only the changes that its host watches.
+	t.OK(load.Times(20, func() error { time.Sleep(100 * time.Millisecond); return t.Unrelated() }))
+	t.OK(t.App.Hold(t.Ctx, names[:1]))
+	time.Sleep(2 * time.Second) // its position passes that change
+	t.Starts("resumption of a watch", func(ctx context.Context, _ int, step func()) error {
+		return t.app().watch(ctx, raftlock.WatchFilter{Prefix: names[0], After: current.Position}, step, raftlock.Taken)
+	})
+}
+
+func patternWatches(t *trial) {
+	names := t.Names()
+	t.OK(t.App.Hold(t.Ctx, names))
+	t.Starts("start of a watch", func(ctx context.Context, i int, step func()) error {
+		return t.app().watch(ctx, raftlock.WatchFilter{Pattern: names[i] + "*"}, step, raftlock.Current)
+	})
+}
+
+// adapters measures the ways to take a lock in the client's own session.
+func adapters(t *trial) {
+	if !t.agent(nil) {
+		return
+	}
+	client, names := t.app().client, t.Names()
+	named, mutex := locker.NewNamed(client), locker.ForClient(client, "locker", nil)
+	t.OK(load.Each(t.Size, func(i int) error { return named.Lock(t.Ctx, names[i]) }))
+	defer func() { t.OK(load.Each(t.Size, func(i int) error { return named.Unlock(t.Ctx, names[i]) })) }()
+	t.Repeat("locker.Named", 1, func() error { return errors.Join(named.Lock(t.Ctx, "named"), named.Unlock(t.Ctx, "named")) })
+	t.Repeat("locker.ForClient", 1, func() error { mutex.Lock(); defer mutex.Unlock(); return nil })
+	type work = func(context.Context, *raftlock.Lock) error
+	if client, ok := any(client).(interface { // the client of -before-source may lack it
+		Do(context.Context, string, work, ...raftlock.LockOption) error
+	}); ok {
+		t.Repeat("Client.Do", 1, func() error {
+			return client.Do(t.Ctx, "do", func(context.Context, *raftlock.Lock) error { return nil })
+		})
 	}
 }
 

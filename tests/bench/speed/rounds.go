@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"time"
@@ -57,40 +58,36 @@ type rounds struct {
 	dir      string
 }
 
-// measure measures each size of a feature in each round. Then it adds rounds for the rows that fail the comparison with -before.
+// measure measures a feature in each round. Then it adds rounds for the rows that fail the comparison with -before.
 func (r rounds) measure(ctx context.Context, f feature, out io.Writer) (costs, error) {
-	c, sizes, sides := make(costs), slices.Clone(f.sizes), []side{ours}
-	ends := slices.Compact([]int{sizes[0], slices.Max(sizes)})
-	if r.before != "" {
-		sizes, sides = slices.Clone(ends), append(sides, before)
+	c, trials := make(costs), make(map[int][]side)
+	for _, size := range f.sizes {
+		isEnd := size == f.sizes[0] || size == slices.Max(f.sizes)
+		if r.before == "" {
+			trials[size] = []side{ours}
+		} else if isEnd {
+			trials[size] = []side{ours, before}
+		}
+		if isEnd && load.Features[f.name] != nil && r.compares(besideEtcd) {
+			trials[size] = append(trials[size], etcd)
+		}
 	}
 	for range r.rounds {
-		for _, size := range sizes {
-			all := sides
-			if load.Features[f.name] != nil && r.compares(besideEtcd) && slices.Contains(ends, size) {
-				all = append(all, etcd)
-			}
-			if err := r.one(ctx, f, size, all, c, func(what string) bool { return r.rows.MatchString(f.item(what)) }); err != nil {
-				return nil, err
+		if err := r.one(ctx, f, trials, c, func(what string, _ int) bool { return r.rows.MatchString(f.item(what)) }); err != nil {
+			return nil, err
+		}
+	}
+	for range extraRoundsMax {
+		failing := make(map[costKey]bool)
+		clear(trials)
+		for k := range c {
+			if k.side == before && c.slower(k.what, k.size) > fails {
+				_, _ = fmt.Fprintf(out, "%s, with %d %s, is measured again\n", f.item(k.what), k.size, f.unit)
+				failing[k], trials[k.size] = true, []side{ours, before}
 			}
 		}
-		slices.Reverse(sizes)
-	}
-	for _, size := range ends {
-		for range extraRoundsMax {
-			var slower []string
-			for k := range c {
-				if k.side == before && k.size == size && c.slower(k.what, size) > fails {
-					slower = append(slower, k.what)
-				}
-			}
-			if slower == nil {
-				break
-			}
-			_, _ = fmt.Fprintf(out, "%s with %d %s is measured again: %q\n", f.name, size, f.unit, slower)
-			if err := r.one(ctx, f, size, sides, c, func(what string) bool { return slices.Contains(slower, what) }); err != nil {
-				return nil, err
-			}
+		if err := r.one(ctx, f, trials, c, func(what string, size int) bool { return failing[costKey{what, size, before}] }); err != nil {
+			return nil, err
 		}
 	}
 	return c, nil
@@ -126,31 +123,43 @@ type runner struct {
 	record  func(load.Cost)
 }
 
-// one runs a trial for each side, and adds the costs that are wanted to c.
-func (r rounds) one(ctx context.Context, f feature, size int, sides []side, c costs, wanted func(what string) bool) (err error) {
-	var runners []*runner
-	for _, s := range sides {
-		t := newTrial(ctx, r.options, r.programs[s], r.dir, f.name, size)
-		defer func() { t.OK(err); t.close(); err = t.Err }()
-		o := t.process(r.options)
-		if s == etcd {
-			o = t.etcdProcess()
+// one is a round. It has a trial for each size and side, and adds the costs that are wanted to c. All trials start at once,
+// because a new cluster mostly waits.
+func (r rounds) one(ctx context.Context, f feature, trials map[int][]side, c costs, wanted func(what string, size int) bool) (err error) {
+	runners, sizes := make(map[int][]*runner), slices.Sorted(maps.Keys(trials))
+	for _, size := range sizes {
+		for _, s := range trials[size] {
+			t := newTrial(ctx, r.options, r.programs[s], r.dir, f.name, size)
+			defer func() { t.OK(err); t.close(); err = t.Err }()
+			o := t.process(r.options)
+			if s == etcd {
+				o = t.etcdProcess()
+			}
+			p, err := t.all.start("trial", o)
+			if !t.OK(err) {
+				return t.Err
+			}
+			context.AfterFunc(t.Ctx, func() { _ = p.cmd.Process.Kill() })
+			p.name = fmt.Sprintf("%s with %d %s, at %s", f.name, size, f.unit, o.path)
+			runners[size] = append(runners[size], &runner{child: p, reports: json.NewDecoder(p.stdout), record: func(cost load.Cost) {
+				k := costKey{cost.What, size, s}
+				c[k] = append(c[k], cost)
+			}})
 		}
-		p, err := t.all.start("trial", o)
-		if !t.OK(err) {
-			return t.Err
+	}
+	for _, size := range sizes {
+		for _, p := range runners[size] {
+			if err := p.read(); err != nil {
+				return err
+			}
 		}
-		context.AfterFunc(t.Ctx, func() { _ = p.cmd.Process.Kill() })
-		runners = append(runners, &runner{child: p, reports: json.NewDecoder(p.stdout), record: func(cost load.Cost) {
-			k := costKey{cost.What, size, s}
-			c[k] = append(c[k], cost)
-		}})
 	}
-	more := func(what string, taken int, took time.Duration) bool {
-		return wanted(what) && (usualTurns.allow(taken, took) || c.slower(what, size) > seems && slowerTurns.allow(taken, took))
-	}
-	if err := takeTurns(runners, more); err != nil {
-		return fmt.Errorf("%s with %d %s: %w", f.name, size, f.unit, err)
+	for _, size := range sizes {
+		if err := takeTurns(runners[size], func(what string, taken int, took time.Duration) bool {
+			return wanted(what, size) && (usualTurns.allow(taken, took) || c.slower(what, size) > seems && slowerTurns.allow(taken, took))
+		}); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -158,9 +167,6 @@ func (r rounds) one(ctx context.Context, f feature, size int, sides []side, c co
 // takeTurns follows the rows of the first runner that has not ended. Those that are at the same row take turns for as long as
 // more says so, and their order is reversed from turn to turn.
 func takeTurns(runners []*runner, more func(what string, taken int, took time.Duration) bool) (err error) {
-	for _, p := range runners {
-		err = cmp.Or(err, p.read())
-	}
 	order := slices.Clone(runners)
 	for _, first := range runners {
 		for first.next != "" && err == nil {
@@ -184,7 +190,7 @@ func (p *runner) read() error {
 	var report load.Report
 	if err := p.reports.Decode(&report); err != nil {
 		said, _ := os.ReadFile(p.log)
-		return fmt.Errorf("%s: %w: %s", p.start.path, err, said)
+		return fmt.Errorf("%s: %w: %s", p.name, err, said)
 	}
 	for _, cost := range report.Costs {
 		p.record(cost)

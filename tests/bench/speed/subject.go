@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/election"
@@ -50,11 +51,16 @@ func (s *subject) list(ctx context.Context, f raftlock.Filter) (n int, err error
 }
 
 func (s *subject) Watch(ctx context.Context, prefix string, step func()) error {
-	for change, err := range s.client.Watch(ctx, raftlock.WatchFilter{Prefix: prefix}) {
+	return s.watch(ctx, raftlock.WatchFilter{Prefix: prefix}, step, raftlock.Current, raftlock.Freed)
+}
+
+// watch calls step for each change of these kinds.
+func (s *subject) watch(ctx context.Context, f raftlock.WatchFilter, step func(), kinds ...raftlock.What) error {
+	for change, err := range s.client.Watch(ctx, f) {
 		if err != nil {
 			return err
 		}
-		if change.What == raftlock.Current || change.What == raftlock.Freed {
+		if slices.Contains(kinds, change.What) {
 			step()
 		}
 	}
