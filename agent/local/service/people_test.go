@@ -75,7 +75,7 @@ func TestWatchOfManyHolders(t *testing.T) {
 		h.Holder.Owner = strings.Repeat("o", command.NameBytesMax)
 	}
 	changes := 0
-	for _, r := range begins([]*linkpb.LockInfo{l}) {
+	for _, r := range begins([]*linkpb.LockInfo{l}, false) {
 		changes += len(r.Changes)
 		if size := proto.Size(r); size > 1<<20 {
 			t.Errorf("a message has %d bytes", size)
