@@ -35,7 +35,8 @@ type downlink struct {
 	lastBeat atomic.Uint64 // number of the newest heartbeat that waits for its answer
 	newBeat  chan struct{} // capacity 1: signals that lastBeat was set
 	reads    chan struct{} // semaphore for reads in flight
-	upkeep   chan struct{} // semaphore for reads with Upkeep set
+	upkeep   chan struct{} // semaphore for reads of single locks with Upkeep set
+	shared   chan struct{} // semaphore for the other reads with Upkeep set
 	watches  chan struct{} // semaphore for long polls
 	// gets and upkeepGets have the reads of single locks that answerGets has not taken yet.
 	gets, upkeepGets chan *pendingGet
@@ -84,6 +85,7 @@ func (l *Leader) newDownlink(hello *linkpb.Hello, conn link.DownConn) *downlink 
 		newBeat: make(chan struct{}, 1),
 		reads:   make(chan struct{}, readsMax),
 		upkeep:  make(chan struct{}, readsMax),
+		shared:  make(chan struct{}, readsMax),
 		watches: make(chan struct{}, watchesMax),
 		waits:   make(map[fsm.ID]struct{}),
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/raftlock/raftlock/consensus"
 )
 
-// readsMax limits the reads that one link may have in flight. Reads with Upkeep set have a limit
+// readsMax limits the reads that one link may have in flight. Reads with Upkeep set have limits
 // of their own, of the same size.
 const readsMax = 256
 
@@ -70,6 +70,8 @@ func (d *downlink) slotsFor(q *linkpb.Query) chan struct{} {
 	switch {
 	case q.GetWatch().GetAfter() != nil: // only a watch with a position is a long poll
 		return d.watches
+	case q.Upkeep && q.GetGet() == nil: // such as the status, which any number of releases must not crowd out
+		return d.shared
 	case q.Upkeep:
 		return d.upkeep
 	}

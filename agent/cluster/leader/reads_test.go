@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/raftlock/raftlock/agent/link"
 	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm/command"
@@ -49,14 +51,22 @@ func (s slowLink) Send(frames []*link.Down) error {
 	return s.sidecar.Send(frames)
 }
 
+// slowHost returns a host on a slowLink, for which an answer about the lock "pool" is large.
+func (v *voter) slowHost(t *testing.T) (host *sidecar, hangUp func()) {
+	v.host("first").ask(get("pool"))
+	v.takePermits(largeFrom)
+	host = &sidecar{t: t, hello: &linkpb.Hello{Agent: "h", Incarnation: 9, Link: 1}, up: make(chan []*link.Up, 1<<10), closed: make(chan struct{})}
+	go v.leader.Serve(host.hello, slowLink{host})
+	return host, func() {
+		host.Close()
+		time.Sleep(time.Second) // for the frame that is on its way
+	}
+}
+
 func TestLargeReadsDoNotHoldUpHeartbeatsOrUpkeep(t *testing.T) {
 	withTenants(t, func(t *testing.T, v *voter) {
-		v.host("first").ask(get("pool"))
-		v.takePermits(largeFrom)
-		host := &sidecar{t: t, hello: &linkpb.Hello{Agent: "h", Incarnation: 9, Link: 1}, up: make(chan []*link.Up, 1<<10), closed: make(chan struct{})}
-		go v.leader.Serve(host.hello, slowLink{host})
-		defer time.Sleep(time.Second) // for the frame that is on its way
-		defer host.Close()
+		host, hangUp := v.slowHost(t)
+		defer hangUp()
 		for range 100 {
 			host.postQuery(getPool(&linkpb.GetLock{}))
 		}
@@ -68,6 +78,22 @@ func TestLargeReadsDoNotHoldUpHeartbeatsOrUpkeep(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		if got := host.frames(func(f *link.Down) bool { return f.GetBeat() != nil || f.GetQuery().GetId() == id }); len(got) != 2 {
 			t.Errorf("of the heartbeat and the read for a release, %d are answered", len(got))
+		}
+	})
+}
+
+func TestReleasesDoNotCrowdOutTheStatus(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		host, hangUp := v.slowHost(t)
+		defer hangUp()
+		lookUp, status := getPool(&linkpb.GetLock{}), list("none/")
+		lookUp.Upkeep, status.Upkeep = true, true
+		for range readsMax + 10 {
+			host.postQuery(proto.CloneOf(lookUp))
+			synctest.Wait()
+		}
+		if a := host.ask(status); !a.Ok {
+			t.Error(a.Detail)
 		}
 	})
 }
