@@ -13,5 +13,5 @@
 //
 // A replica also keeps the time of each change, and can be read backwards, for "raftlock history".
 //
-// Goroutines: a Hub has one while anybody watches. Close ends it and waits for it.
+// Goroutines: a Hub has one while anybody watches, and until its last poll is answered. Close ends it and waits for it.
 package watch

@@ -401,19 +401,24 @@ func TestAnswerOfAnAbandonedPollIsDropped(t *testing.T) {
 	})
 }
 
-// The hub's former goroutine can still be running when the next one has begun.
-func TestEndedPollDoesNotReplaceTheRunningOne(t *testing.T) {
+// In an idle cluster, an abandoned poll would keep one of the link's 16 slots for waitMax.
+func TestShortWatchesShareOnePoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost(t, false)
-		h.narrowTo(t, "old")
-		ended, cancel := context.WithCancel(t.Context())
-		cancel()
-		h.narrow(ended, cancel)
-		l := h.listen(t, "new", 1)
-		h.change("new")
+		for range 20 {
+			l := h.listen(t, "a", 0)
+			synctest.Wait()
+			l.stop()
+			synctest.Wait()
+		}
+		if open := h.open.Load(); open != 1 {
+			t.Errorf("%d polls are open", open)
+		}
+		l := h.listen(t, "a", 0)
+		h.change("a")
 		synctest.Wait()
-		if !slices.Equal(l.heard, []int{2}) {
-			t.Errorf("the new watcher heard %v", l.heard)
+		if !slices.Equal(l.heard, []int{1}) {
+			t.Errorf("the next watcher heard %v", l.heard)
 		}
 	})
 }

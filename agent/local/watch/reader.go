@@ -47,7 +47,7 @@ func (h *Hub) Reader(ctx context.Context, prefix string, after *Position) (*Read
 	return r, nil
 }
 
-// Close releases the reader. The hub stops polling when its last reader is closed.
+// Close releases the reader. Without readers, the hub begins no further poll.
 func (r *Reader) Close() { r.done() }
 
 // At returns the position up to which the reader has returned all changes.
