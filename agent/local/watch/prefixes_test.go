@@ -201,6 +201,25 @@ func TestResumingWatchersShareTheirRequests(t *testing.T) {
 	})
 }
 
+// The shared buffer ends at a position that the leader has long discarded.
+func TestWatcherResumesLongAfterAnotherOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t, false)
+		h.change("quiet")
+		h.narrowTo(t, "quiet")
+		for range logMax + PageMax {
+			h.change("busy")
+			synctest.Wait()
+		}
+		time.Sleep(lagMax)
+		l := h.listen(t, "busy", len(h.locks)-1)
+		synctest.Wait()
+		if !slices.Equal(l.heard, []int{len(h.locks)}) {
+			t.Errorf("the watcher heard %v", l.heard)
+		}
+	})
+}
+
 func TestOtherLocksWakeNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost(t, false)
