@@ -138,8 +138,8 @@ func (p picture) change(x *api.Change) bool {
 		maps.DeleteFunc(p, func(old heldAs, _ int) bool { return old.lock == x.Lock })
 		p.add(as, 1)
 	default: // the lock stays held
-		if x.Position == nil {
-			p.add(as, 1)
+		if x.What == api.Change_WHAT_KEPT && x.Position == nil {
+			p[as] = 1 // it was listed as kept, or became so before the list was complete
 		}
 		return p[as] > 0
 	}
