@@ -73,7 +73,7 @@ func (a *quickAgent) Close() error {
 // quickSession opens a session that holds n locks.
 func quickSession(t testing.TB, n int) (s *Session, a *quickAgent, locks []*Lock) {
 	a = &quickAgent{start: time.Now(), answers: make(chan *raftlockv1.SessionResponse, 16), closed: make(chan struct{})}
-	s, err := NewSession(t.Context(), WithClock(a.now), WithDialer(func(context.Context) (Stream, error) { return a, nil }))
+	s, err := NewSession(t.Context(), WithClock(a.now), WithGrace(0), WithDialer(func(context.Context) (Stream, error) { return a, nil }))
 	if err != nil {
 		t.Fatal(err)
 	}
