@@ -170,6 +170,8 @@ func (s *Schedule) mayLose(m *Member) bool {
 	}
 	votes := slices.Contains(c.voters(), m)
 	switch {
+	case voters > c.wanted() && !votes: // one that is left may be removed, and m promoted before its loss is noticed
+		return left-1 > voters/2
 	case voters > c.wanted(): // one that is left may be removed at this moment
 		return left-1 > (voters-1)/2
 	case !votes: // it may become a voter at this moment
