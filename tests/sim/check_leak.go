@@ -18,15 +18,21 @@ type leakCheck struct {
 	// session resets its time. So does its opening: plain sessions reuse their ids, and a slow
 	// leader may have shown the previous one after its end.
 	sessions map[fsm.ID]time.Duration
-	holds    map[uint64]time.Duration
+	holds    map[holdID]time.Duration
 	// When each session was first found to list a process that is gone, and when the process
 	// that had opened it was first found gone.
 	listed, exited map[fsm.ID]time.Duration
 }
 
+// holdID names one hold. The token alone does not, because readers share theirs.
+type holdID struct {
+	session fsm.ID
+	token   uint64
+}
+
 func newLeakCheck(c *calm, b *beliefs) *leakCheck {
 	return &leakCheck{
-		calm: c, beliefs: b, sessions: map[fsm.ID]time.Duration{}, holds: map[uint64]time.Duration{},
+		calm: c, beliefs: b, sessions: map[fsm.ID]time.Duration{}, holds: map[holdID]time.Duration{},
 		listed: map[fsm.ID]time.Duration{}, exited: map[fsm.ID]time.Duration{},
 	}
 }
@@ -66,7 +72,7 @@ func (c *leakCheck) look(at time.Duration, o census) string {
 		if by := c.beliefs.owners[id]; x.Plain || by != nil && inherited(by) {
 			continue
 		}
-		if alone(c.holds, token, held[token], at) > c.patience(at, x.TTLNanos) {
+		if alone(c.holds, holdID{id, token}, held[token], at) > c.patience(at, x.TTLNanos) {
 			return fmt.Sprintf("%s is held with token %d, TTL %v, but no process believes that it holds it", x.Lock, token, time.Duration(x.TTLNanos))
 		}
 	}

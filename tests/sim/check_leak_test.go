@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/fsm/command"
 )
 
 // A slow leader still shows a session whose end a follower has applied. The owner's next plain session
@@ -25,5 +26,24 @@ func TestLeakOfAPlainSessionCountsFromItsOpening(t *testing.T) {
 	}
 	if c.see(reopened+outlives(ttl)+1, exists) == "" {
 		t.Error("the new session outlives its lease, and the checker is silent")
+	}
+}
+
+// A reader is stopped before it hears of its token, and has a long lease. Later, a reader with a short
+// lease gets the same token.
+func TestLeakOfASharedHoldCountsFromItsOwnGrant(t *testing.T) {
+	const ttl, joined = time.Second, time.Minute
+	c := newLeakCheck(&calm{judged: true}, &beliefs{})
+	reader := func(session byte, ttl time.Duration) fsm.LockInfo {
+		return fsm.LockInfo{Lock: "x", Holder: &command.Holder{Session: []byte{session}, Token: 1}, TTLNanos: uint64(ttl)}
+	}
+	both := census{leader: true, holds: []fsm.LockInfo{reader(1, time.Hour), reader(2, ttl)}}
+
+	c.see(0, census{leader: true, holds: both.holds[:1]})
+	if wrong := c.see(joined, both); wrong != "" {
+		t.Errorf("when the second hold is new: %s", wrong)
+	}
+	if c.see(joined+outlives(ttl)+1, both) == "" {
+		t.Error("the second hold outlives its lease, and the checker is silent")
 	}
 }
