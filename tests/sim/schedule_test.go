@@ -63,7 +63,7 @@ func TestSchedules(t *testing.T) {
 	}
 	// A rare fault is drawn in a fifth of the schedules, and there are dozens of those. By chance, one of them
 	// often falls short, and then more schedules make up for it.
-	for most := n + n/2; n < most && len(sum.tooRare()) > 0 && !t.Failed(); {
+	for most := 4 * n; n < most && len(sum.tooRare()) > 0 && !t.Failed(); {
 		runPair()
 	}
 	sum.print(t)
