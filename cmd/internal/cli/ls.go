@@ -111,7 +111,7 @@ func (ls *listing) locks(ctx context.Context, c *raftlock.Client) iter.Seq2[raft
 				return
 			}
 			for _, l := range page.Locks {
-				if !slices.ContainsFunc(holders(l), ls.wants) {
+				if ls.user != "" && !slices.ContainsFunc(holders(l), ls.wants) {
 					continue
 				}
 				if wanted--; !yield(l, nil) {
