@@ -60,7 +60,8 @@ ci_search() {
 }
 
 step ci long-tests 50 cluster 'always'
-ci_long-tests() { make test-slow; }
+# The simulator and pytest share the CPUs with all other tests, so on a slow machine they last as long as the step.
+ci_long-tests() { make test-slow TEST_TIMEOUT=45m; }
 
 # The release check has everything else, once and short.
 

@@ -12,7 +12,7 @@ import (
 )
 
 // patience limits each wait. A command may have to download and compile its dependencies.
-const patience = 5 * time.Minute
+const patience = 10 * time.Minute
 
 // A program is a process whose output the test can read while it runs. It ends with the test.
 type program struct {
