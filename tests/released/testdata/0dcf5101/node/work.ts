@@ -6,7 +6,7 @@ import { startAgent, type TestAgent } from 'raftlock/testing';
 
 const agent: TestAgent = await startAgent();
 assert.notEqual(agent.adminSocket, agent.socket);
-const [ours, theirs] = [agent.client({ ttlMs: 60_000 }), new Client({ socket: agent.socket })];
+const [ours, theirs] = [agent.client({ ttlMs: 60_000, programName: 'checkout' }), new Client({ socket: agent.socket })];
 const patient: WaitOptions = { timeoutMs: 60_000 };
 
 const name: Work<string> = (lock) => lock.name;
@@ -16,6 +16,7 @@ await ours.withLock('a', patient, async (lock) => {
   const info: LockInfo | null = await theirs.get('a', patient);
   const holders: readonly Holder[] | undefined = info?.holders;
   assert.equal(holders?.[0]?.token, lock.token);
+  assert.equal(holders?.[0]?.command, 'checkout');
   assert.deepEqual(lock.toJSON(), { name: 'a', token: lock.token, valid: true });
 });
 assert.equal(await theirs.get('a'), null);
