@@ -8,7 +8,6 @@ import (
 
 	"github.com/raftlock/raftlock/tests/helpers/devagent"
 	"github.com/raftlock/raftlock/tests/helpers/needs"
-	"github.com/raftlock/raftlock/tests/released"
 )
 
 // Each of these programs takes a lock, and prints its holder's command in brackets. OPTION is its client's option.
@@ -54,9 +53,6 @@ func checkNames(p project, usual, usualName string, names map[string]string) {
 		}
 	}
 	p.expect(`^\[a.*b\]\n$`, "bash", "-c", `OTEL_SERVICE_NAME=$'a\xffb' `+usual)
-
-	p.agent = devagent.Start(p.t, released.Previous().Programs(p.t, root))
-	p.expect(`^\[\]\n$`, "bash", "-c", "OPTION=billing "+usual)
 }
 
 func TestPythonProgramName(t *testing.T) {

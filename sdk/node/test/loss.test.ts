@@ -17,7 +17,7 @@ test('an unlock says "lost" only after a welcome on its connection', async (t) =
       const { op, id, lost, cause } = JSON.parse(line);
       const say = (message: object) => peer.write(`${JSON.stringify(message)}\n`);
       if (op === 'hello') {
-        say({ op: 'welcome', protocol: 3 });
+        say({ op: 'welcome', protocol: 4 });
         say({ op: 'valid', until: HOUR });
       }
       if (op === 'lock') say({ op: 'held', id, token: id });

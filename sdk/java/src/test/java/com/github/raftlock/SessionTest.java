@@ -25,6 +25,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
+import java.util.Set;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
@@ -94,7 +95,7 @@ class SessionTest {
     peer = agent.accept();
     lines = new BufferedReader(Channels.newReader(peer, UTF_8));
     Json hello = expect("hello");
-    say("{'op':'welcome','protocol':3}\n{'op':'valid','until':3600000}");
+    say("{'op':'welcome','protocol':4}\n{'op':'valid','until':3600000}");
     return hello;
   }
 
@@ -106,7 +107,7 @@ class SessionTest {
     Json message;
     do {
       message = Json.decode(lines.readLine());
-    } while (message.text("op", "").equals("ping"));
+    } while (Set.of("ping", "program").contains(message.text("op", "")));
     assertEquals(op, message.text("op", ""));
     return message;
   }
