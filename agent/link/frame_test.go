@@ -72,7 +72,7 @@ func TestVersion(t *testing.T) {
 		want       uint32
 		acceptable bool
 	}{
-		{"the previous release", 1, 2, 2, true},
+		{"older too", 1, 2, 2, true},
 		{"newer too", 1, 9, VersionMax, true},
 		{"newer only", VersionMax + 1, 9, VersionMax, false},
 		{"older only", 1, 1, 1, false},

@@ -45,20 +45,18 @@ func goWaiterOf(t *testing.T, r released.Release) program {
 func TestGoWaits(t *testing.T) {
 	needs.Also(t, "upgrade")
 	p := goProgram(t, "waiter")
-	do, periodic := []string{"Do"}, []string{"periodic", "periodic-TryDo"}
 	if r, ok := released.Compared(t); ok {
-		p, do, periodic = goWaiterOf(t, r), nil, periodic[:1] // it has no Do
+		p = goWaiterOf(t, r)
 	}
 	ownSession := []string{"Session.Lock", "RunInSession"}
-	direct := append([]string{"Lock", "RLock", "permit", "LockAgain", "LockAll"}, do...)
+	direct := []string{"Lock", "RLock", "permit", "LockAgain", "LockAll", "Do"}
 	outcomes := table{
-		{release: "0.16.0", scenarios: lateTries, calls: []string{"periodic"}, outcome: "ok", why: repeatedJob},
 		{scenarios: outages, calls: ownSession, outcome: "session ended", why: "the caller's own session is not replaced"},
 		{scenarios: lateGrant, calls: ownSession, outcome: "lost or session ended", why: "the caller's own session is not replaced"},
 	}
 	checkWaits(t, p, outcomes, calls{
 		waits:     append([]string{"Campaign", "Run", "Named"}, direct...),
-		periodic:  periodic,
+		periodic:  []string{"periodic", "periodic-TryDo"},
 		unlimited: []string{"Locker"},
 		tries:     []string{"TryLock"},
 		loops:     []string{"Campaign-loop", "Run-loop", "Named-loop", "Locker-loop"},

@@ -23,12 +23,6 @@ var goChecks = map[string]error{
 	"busy": raftlock.ErrBusy, "unavailable": raftlock.ErrUnavailable, "lost": raftlock.ErrLost, "drained": raftlock.ErrDrained,
 }
 
-// doer has the calls that the previous release's client lacks.
-type doer interface {
-	Do(context.Context, string, func(context.Context, *raftlock.Lock) error, ...raftlock.LockOption) error
-	TryDo(context.Context, string, func(context.Context, *raftlock.Lock) error, ...raftlock.LockOption) (bool, error)
-}
-
 // goWaiter is also compiled with the clients of releases, so this file uses no other file of the package.
 func goWaiter(ttl time.Duration) {
 	clients, returning := map[string]*raftlock.Client{}, make(chan struct{})
@@ -140,9 +134,9 @@ func goCall(ctx context.Context, client *raftlock.Client, ttl time.Duration, nam
 	}
 	switch call {
 	case "Do":
-		return any(client).(doer).Do(ctx, name, step, priority, metadata)
+		return client.Do(ctx, name, step, priority, metadata)
 	case "periodic-TryDo":
-		_, err := any(client).(doer).TryDo(ctx, name, step, raftlock.WithHoldAtLeast(ttl))
+		_, err := client.TryDo(ctx, name, step, raftlock.WithHoldAtLeast(ttl))
 		return err
 	case "periodic":
 		return under(client.TryLock(ctx, name, raftlock.WithHoldAtLeast(ttl)))

@@ -51,7 +51,6 @@ func nestedCalls(group, prefix string) calls {
 const outerIsLost = "the caller must not go on without its outer lock"
 
 var pythonTable = table{
-	{release: "0.16.0", scenarios: lateTries, calls: pythonCalls.periodic, outcome: "ok", why: repeatedJob},
 	{scenarios: outages, calls: slices.Concat(inSameSession, inOtherSession), outcome: "session ended", why: outerIsLost},
 	{scenarios: lateGrant, calls: slices.Concat(inSameSession, inOtherSession), outcome: "lost or session ended", why: outerIsLost},
 	{scenarios: []string{"agent-stopped"}, calls: plainInSession, outcome: "timeout", why: outerIsLost},

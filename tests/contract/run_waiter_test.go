@@ -24,7 +24,6 @@ func TestRunWaits(t *testing.T) {
 	all := []string{"run", "shared", "permit"}
 	periodic := []string{"periodic"}
 	outcomes := table{
-		{release: "0.16.0", scenarios: lateTries, calls: periodic, outcome: "ok", why: repeatedJob},
 		{scenarios: []string{"try-cut-off"}, calls: periodic, outcome: "exit status 75", why: "the status for no quorum"},
 		{scenarios: []string{"try-agent-down"}, calls: periodic, outcome: "exit status 69", why: "the status for no agent"},
 	}

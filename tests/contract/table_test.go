@@ -35,8 +35,6 @@ var jobEnds = []string{"job-ends-cut-off", "job-ends-agent-down"}
 // lateTries are the scenarios in which an outage outlasts the minimum time of a try.
 var lateTries = []string{"try-cut-off", "try-agent-down"}
 
-const repeatedJob = "the caller's limit replaced that of the try, which could then repeat another host's job"
-
 // outcomes returns what a cell allows in a release, or today for "".
 func (tb table) outcomes(release, scenario, call, usual string) []string {
 	outcome := usual

@@ -27,10 +27,11 @@ func (a *agent) takesAs(t *testing.T, lock string, opts ...raftlock.Option) (rel
 	return release
 }
 
-// showsProgram checks that a new session has its name, or none if the cluster cannot store it yet.
-func (a *agent) showsProgram(t *testing.T, want string) {
+// showsProgram checks that a new session has its name.
+func (a *agent) showsProgram(t *testing.T) {
 	t.Helper()
-	defer a.takesAs(t, "named", raftlock.WithProgramName("checkout"))()
+	const want = "checkout"
+	defer a.takesAs(t, "named", raftlock.WithProgramName(want))()
 	if l, err := a.get("named"); err != nil || l.Command != want {
 		t.Errorf("%s shows the command %q, want %q: %v", a.Name, l.Command, want, err)
 	}
