@@ -4,7 +4,7 @@
 
   <groupId>com.github.raftlock</groupId>
   <artifactId>raftlock</artifactId>
-  <version>0.17.0</version>
+  <version>0.18.0</version>
   <description>Distributed locks with fencing tokens, from the RaftLock sidecar on this host</description>
   <licenses>
     <license>

@@ -155,7 +155,7 @@ func TestNodesAfterAnUpgrade(t *testing.T) {
 	s.upgrade("--reuse-values") // the new chart with the old image
 	s.wantJoinOnly()
 	s.must(s.hasVoters(3))
-	s.upgrade("--reuse-values --set image.tag=0.17.0")
+	s.upgrade("--reuse-values --set image.tag=0.18.0")
 	before := s.placement()
 	crowded := before.nodes()[0]
 	s.awaitWarning(crowded)
