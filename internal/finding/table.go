@@ -104,7 +104,8 @@ var (
 	NoClusterSeveral      = NoCluster.or("sees more than one cluster, and joins none of them: {clusters}", "")
 	NoClusterRecovered    = NoCluster.or("sees a cluster and another one that was made from it, and joins none of them, because these agents may still reach a leader of the old one: {agents}", "")
 	NoClusterReturning    = NoCluster.or("returning to its cluster", "")
-	NoClusterStandby      = NoCluster.or("waiting up to {seconds} s for the standby {agents}, which may have been recovered while this only voter was away", "")
+	NoClusterStandby      = NoCluster.or("waiting up to {seconds} s for the standby {agents}, which may have been recovered while this only voter was away",
+		"if that host is gone for good, run raftlock admin remove with its name after this wait")
 	NoClusterForTenant    = NoCluster.or("looking for the leader", "")
 	// These are only given to Because. Without the first, the operator might start more new agents or change --initial, and
 	// get a second cluster.
