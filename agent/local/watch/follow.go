@@ -52,6 +52,7 @@ func (r *Replica) Only(has func(lock string) bool) (part *Replica, stop func()) 
 	r.log.mu.Unlock()
 	part.log.Restart(from)
 	part.log.since = since
+	part.applied.Store(from.Index) // or add would take the oldest change for a recovered cluster's first entry
 	var entry []fsm.Change
 	for i, c := range past {
 		if entry = append(entry, c.change); i+1 == len(past) || past[i+1].at.Index != c.at.Index {
