@@ -7,6 +7,7 @@ import (
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/internal/finding/report"
 )
 
@@ -53,6 +54,53 @@ func TestStorySoleVoterAwaitsItsStandby(t *testing.T) {
 		}
 		c.stayStopped(voter)
 	})
+}
+
+// The voter is cut off for minutes and then switched off, and a standby is recovered. The voter boots, and its
+// network works only 5 s later. It grants nothing.
+func TestStoryCutOffSoleVoterAwaitsItsStandby(t *testing.T) {
+	soleVoterStory(t, func(c *Cluster, voter *Member) {
+		c.Checks.blind()
+		undo := c.W.Net.Isolate(voter.Host)
+		time.Sleep(3 * time.Minute)
+		voter.Host.PowerOff()
+		c.recoverAt(c.Candidates[0])
+		voter.Host.Restart()
+		for i := range 300 {
+			time.Sleep(100 * time.Millisecond)
+			if voter.node() != nil {
+				c.Fatal("the old voter runs Raft")
+			}
+			if i == 50 {
+				undo()
+			}
+		}
+		c.stayStopped(voter)
+	})
+}
+
+// The only standby is switched off for good. It holds up an upgrade's finish until an administrator removes it.
+// Then no start waits for it.
+func TestStorySoleVoterRetiresItsStandby(t *testing.T) {
+	story(t, func(c *Cluster) {
+		c.Wait(time.Minute, "standby", func() bool { _, standbys := c.roles(); return len(standbys) == 1 })
+		voter, retired := c.Voters[0], c.Candidates[0]
+		id := retired.Agent().ServerID()
+		retired.Host.PowerOff()
+		voter.Upgrade()
+		c.WaitLeader(time.Minute)
+		time.Sleep(2 * time.Minute)
+		if c.finishUpgrade() {
+			c.Fatal("the upgrade is finished without the standby")
+		}
+		c.removeServer(id)
+		c.Wait(10*time.Second, "finish of the upgrade", c.finishUpgrade)
+		c.Wait(10*time.Second, "newest version", func() bool { return c.version() == command.VersionNewest })
+		voter.Host.PowerOff()
+		voter.Host.Restart()
+		c.Wait(time.Second, "voter that runs Raft", func() bool { return voter.node() != nil })
+		c.WaitLeader(time.Minute)
+	}, func(cfg *ClusterConfig) { cfg.Voters, cfg.Candidates, cfg.Old = 1, 1, 5 })
 }
 
 // The wait costs nothing while the standbys answer, and 15 s if one is down.

@@ -39,6 +39,7 @@ func TestReadiness(t *testing.T) {
 		{"a dead voter is going to be replaced", "n1 n3 n4(away 5s, lacks) / / n2", "voter n4"},
 		{"by a standby whose server is only starting", "n1 n3 n4(away 5s, lacks) / n2(away 1s, running)", "voter n4"},
 		{"it is not removed yet", "n1 n2 n3 n4(away 11s, lacks)", "voter n4"},
+		{"it is removed, and its successor is not promoted yet", "n1 n3 / n2", "more voters"},
 		{"a vote is missing", "n1 n3 / / n2", "more voters"},
 		{"the leader does not count this voter yet", "n1 n2(away 5m, running, lacks) n3", "this voter"},
 		{"nobody can take a dead voter's place", "n1 n2 n3(away 5s, lacks)", ""},

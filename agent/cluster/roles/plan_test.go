@@ -22,7 +22,14 @@ type rule struct {
 }
 
 var replacing = []rule{
-	{"a voter that is away for long is replaced: promote, then remove", "n1 n2 n3(away 10m) / n4", 3, "promote n4, remove n3"},
+	{"a voter that is away for long is replaced: remove, then promote", "n1 n2 n3(away 10m) / n4", 3, "remove n3, promote n4"},
+	{"so is one that is lost", "n1 n2 n3(lost, away 5s) / n4", 3, "remove n3, promote n4"},
+	{"it also goes before the cluster grows", "n1 n2 n3(away 10m) / n4 n5", 5, "remove n3, promote n4"},
+	{"two of five are replaced one after the other", "n1 n2 n3 n4(away 10m) n5(away 10m) / n6 n7", 5, "remove n4, promote n6, remove n5, promote n7"},
+	{"a promotion that does not raise the majority needs no removal", "n1 n2 n3 n4(away 10m) / n5", 5, "promote n5"},
+	{"a new leader finishes a replacement", "n1 n2 / n4", 3, "promote n4"},
+	{"two voters stay if the standby fails after the removal", "n1 n2 / n4(away 2s)", 3, ""},
+	{"a dead voter is replaced before one that leaves", "n1 n2(leaving) n3(away 10m) / n4 n5", 3, "remove n3, promote n4, promote n5, remove n2"},
 	{"a voter that comes back in time stays", "n1 n2 n3(away 9m) / n4 n5", 3, ""},
 	{"a voter is not replaced for lagging", "n1 n2 n3(behind 1h) / n4", 3, ""},
 	{"only a standby that has caught up is promoted", "n1 n2 n3(away 10m) / n4(behind)", 3, ""},
@@ -55,8 +62,8 @@ var numbers = []rule{
 }
 
 var zones = []rule{
-	{"a standby in the right zone takes the place", "n1@a n2@b n3@c(away 10m) / n4@a n5@c", 3, "promote n5, remove n3"},
-	{"a replacement in the wrong zone is better than none", "n1@a n2@b n3@c(away 10m) / n4@a", 3, "promote n4, remove n3"},
+	{"a standby in the right zone takes the place", "n1@a n2@b n3@c(away 10m) / n4@a n5@c", 3, "remove n3, promote n5"},
+	{"a replacement in the wrong zone is better than none", "n1@a n2@b n3@c(away 10m) / n4@a", 3, "remove n3, promote n4"},
 	{"voters move so that any zone may fail", "n1@a n2@a n3@b / n4@c", 3, "promote n4, remove n2, add n2"},
 	{"they move only while all are well", "n1@a n2@a n3@b(away 5s) / n4@c", 3, ""},
 	{"they move only if it helps", "n1@a n2@a n3@b / n4@b n5@a", 3, ""},
@@ -69,11 +76,19 @@ var standbysRules = []rule{
 	{"a standby that is away is replaced soon", "n1 / n2(away 1m, running) n3(away 59s, running) / n4 n5", 1, "remove n2, add n4"},
 	{"one whose agent is gone gives way at once", "n1 / n2(away 2s) n3(away 2s) / n4", 1, "remove n2, add n4"},
 	{"so is one that leaves", "n1 / n2(leaving) n3 / n4(leaving) n5", 1, "remove n2, add n5"},
+	{"a sole voter keeps its last standby", "n1 / n2(away 99h)", 1, ""},
+	{"also if it is to have more voters", "n1 / n2(away 99h)", 3, ""},
+	{"it keeps both while neither answers", "n1 / n2(away 99h) n3(away 99h)", 1, ""},
+	{"until one answers", "n1 / n2(away 99h) n3", 1, "remove n2"},
+	{"or another agent can replace them", "n1 / n2(away 99h) n3(away 99h) / n4", 1, "remove n2, remove n3, add n4"},
+	{"an agent that leaves cannot", "n1 / n2(away 99h) n3(leaving) / n4(leaving)", 1, "remove n3"},
+	{"an administrator can remove the last standby", "n1 / n2(lost, away 5s)", 1, "remove n2"},
+	{"three voters do not keep theirs", "n1 n2 n3 / n4(away 1m)", 3, "remove n4"},
 	{"one that does not catch up gives way to others", "n1 / n2(behind 10m) n3(behind 9m) / n4(behind 10m) n5", 1, "remove n2, add n5"},
 }
 
 var addresses = []rule{
-	{"a new address is written down first", "n1 n2(at x) n3(away 10m) / n4", 3, "move n2, promote n4, remove n3"},
+	{"a new address is written down first", "n1 n2(at x) n3(away 10m) / n4", 3, "move n2, remove n3, promote n4"},
 	{"two servers have exchanged their addresses", "n1 n2(at n3) n3(at n2)", 3, "move n3, move n2, move n3"},
 	{"a server has the address of one that is away", "n1 n2(at n3) n3(away 5m)", 3, "move n3, move n2"},
 	{"two agents say that they have the same address", "n1 n2(at n3) n3", 3, ""},
@@ -190,6 +205,8 @@ func TestOutlook(t *testing.T) {
 		{"n1 n2(leaving) n3", 3, []string{"n2 is being drained, and no other agent can take its place; start another one"}},
 		{"n1 n2 n3", 1, []string{"n2 loses its vote: the target is 1 voter", "n3 loses its vote: the target is 1 voter"}},
 		{"n1 / n2 / n3(behind)", 3, []string{"n2 becomes a voter", "n3 becomes a voter when it has caught up"}},
+		{"n1 n2 / n4", 3, []string{"n4 becomes a voter"}},
+		{"n1 / n2(away 99h)", 1, nil},
 		{"n1 / n2", 3, []string{"two hosts tolerate no failure; a small third one would help, but not one with --role forwarder"}},
 		{"n1 n2", 3, []string{"two hosts tolerate no failure; a small third one would help, but not one with --role forwarder"}},
 		{"n1 n2 n3 / n4", 5, []string{"there are agents for 4 of 5 voters; start more without --role forwarder, or lower the number with raftlock admin voters"}},
