@@ -37,4 +37,30 @@ func TestRedis(t *testing.T) {
 			t.Errorf("a stale MULTI wrote %s keys", got)
 		}
 	})
+	t.Run("several keys", func(t *testing.T) {
+		c := s.connect(t)
+		check := func(command, reply, want string) {
+			t.Helper()
+			if got, err := c.do("EVALSHA " + s.Script + " " + command); got != reply || code(err) != want {
+				t.Errorf("%s: got %q, %v, want %q, %q", command, got, err, reply, want)
+			}
+		}
+		always := func() {
+			check("3 keys a b 9 MSET x y", "", invalid)
+			check("3 keys a b 9 msetnx x y", "", invalid)
+			check("2 keys a 5 MSET x", "OK", ok) // the refusals have not stored their token
+			check("2 keys a 5 MSET x b y", "OK", ok)
+			check("2 keys b 5 GET", "y", ok)
+			check("3 keys a b 5 DEL", "2", ok)
+		}
+		always()
+		check("3 keys or a 9 BITOP AND", "", invalid) // it would be BITOP OR, into the key a
+		check("3 keys 2 3 9 SINTERCARD 2", "", invalid)
+		check("3 keys a b 9 RPUSH x", "", invalid)
+		check("2 keys a 5 ZADD 1 x", "1", ok)
+		check("2 keys b 5 ZUNIONSTORE 1 a", "1", ok)
+
+		c.run("ACL SETUSER writer on nopass ~* +@all -command\nAUTH writer any")
+		always()
+	})
 }
