@@ -2,6 +2,7 @@ package com.github.raftlock;
 
 import static java.util.concurrent.TimeUnit.HOURS;
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertSame;
@@ -22,6 +23,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Flow;
+import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.ScheduledExecutorService;
@@ -29,6 +31,7 @@ import java.util.concurrent.Semaphore;
 import java.util.concurrent.SubmissionPublisher;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.locks.LockSupport;
 import java.util.function.Function;
 import java.util.stream.DoubleStream;
 import java.util.stream.IntStream;
@@ -213,6 +216,20 @@ class LateWorkTest {
       assertTrue(delayed.isCancelled() && periodic.isCancelled());
       assertSame(delayed, locked(delayed));
       assertTrue(locked(timer.schedule(() -> 1, 0, HOURS)).isDone());
+    }
+  }
+
+  @Test
+  void periodicTasksOfForkJoinPoolAreRefusedEvenIfAlwaysOverdue() throws Exception {
+    Runnable slow = () -> LockSupport.parkNanos(MILLISECONDS.toNanos(150));
+    try (ForkJoinPool pool = new ForkJoinPool(1)) {
+      for (long periodMs : List.of(1L, HOURS.toMillis(1))) {
+        Future<?> periodic = pool.scheduleAtFixedRate(slow, 0, periodMs, MILLISECONDS);
+        assertRefused(periodic);
+        assertTrue(periodic.isCancelled());
+      }
+      assertRefused(pool.scheduleWithFixedDelay(slow, 0, 1, NANOSECONDS));
+      assertEquals(Future.State.SUCCESS, locked(pool.schedule(slow, 0, HOURS)).state());
     }
   }
 
