@@ -56,7 +56,7 @@ final class Connection implements AutoCloseable {
   static String path(String socket) {
     if (!socket.isEmpty()) {
       return socket;
-    } else if (System.getProperty("os.name", "").startsWith("Mac")) { // it has no /run
+    } else if (isMac()) { // it has no /run
       String given = System.getenv().getOrDefault("XDG_STATE_HOME", "");
       String state = given.isEmpty() ? System.getProperty("user.home") + "/.local/state" : given;
       return state + "/raftlock-dev/raftlock.sock";
@@ -64,6 +64,18 @@ final class Connection implements AutoCloseable {
     return !new File(HOST_SOCKET).exists() && new File(POD_SOCKET).exists()
         ? POD_SOCKET
         : HOST_SOCKET;
+  }
+
+  /** Returns the path if Java can connect to it. Its limit is one byte below the system's. */
+  static String checked(String path) {
+    int most = isMac() ? 102 : 106;
+    String rule = "the socket's path must have at most " + most + " bytes in Java";
+    LockOptions.require(path.getBytes(UTF_8).length <= most, rule, path);
+    return path;
+  }
+
+  private static boolean isMac() {
+    return System.getProperty("os.name", "").startsWith("Mac");
   }
 
   /** Returns the message for a connection that has failed. */

@@ -49,7 +49,8 @@ public final class RaftLockRegistry implements ExpirableLockRegistry {
   @Override
   public synchronized Mutex obtain(Object key) {
     if (!(key instanceof String)) {
-      throw new IllegalArgumentException("the key of a lock must be a String, got " + key);
+      throw new IllegalArgumentException(
+          "the key of a lock must be a String, got %.60s".formatted(key));
     }
     String name = prefix + key;
     WeakReference<Mutex> known = locks.get(name);
