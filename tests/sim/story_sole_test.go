@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -57,7 +58,7 @@ func TestStorySoleVoterAwaitsItsStandby(t *testing.T) {
 }
 
 // The voter is cut off for minutes and then switched off, and a standby is recovered. The voter boots, and its
-// network works only 5 s later. It grants nothing.
+// network works only 12 s later. It grants nothing.
 func TestStoryCutOffSoleVoterAwaitsItsStandby(t *testing.T) {
 	soleVoterStory(t, func(c *Cluster, voter *Member) {
 		c.Checks.blind()
@@ -65,13 +66,18 @@ func TestStoryCutOffSoleVoterAwaitsItsStandby(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		voter.Host.PowerOff()
 		c.recoverAt(c.Candidates[0])
+		c.hideFrom(voter, slices.Concat(c.Candidates, c.Forwarders)...)
 		voter.Host.Restart()
 		for i := range 300 {
 			time.Sleep(100 * time.Millisecond)
 			if voter.node() != nil {
 				c.Fatal("the old voter runs Raft")
 			}
-			if i == 50 {
+			if i == 120 {
+				says := report.Doing(voter.Agent().Problems())
+				if !strings.Contains(says, c.Candidates[0].Host.Name) || !strings.Contains(says, "admin remove") {
+					c.Fatal("the voter says %q, want the recovered standby, and how to remove one", says)
+				}
 				undo()
 			}
 		}
