@@ -62,8 +62,9 @@ export function clientOptions(options: ClientOptions | undefined): ClientOptions
   check(given == null || typeof given === 'string', 'socket must be a path', given);
   const socket = (given || process.env.RAFTLOCK_SOCKET || undefined)?.replace(/^unix:(\/\/)?/, '');
   // A longer path does not fit into the address of a socket.
-  const isPath = socket === undefined || (socket !== '' && Buffer.byteLength(socket) <= 108);
-  check(isPath, 'socket must be a path of 1 to 108 bytes', socket);
+  const most = process.platform === 'darwin' ? 103 : 107;
+  const isPath = socket === undefined || (socket !== '' && Buffer.byteLength(socket) <= most);
+  check(isPath, `socket must be a path of 1 to ${most} bytes`, socket);
   return { socket, ttlMs: ttlMs ?? 10_000, graceMs: graceMs ?? 5000, programName };
 }
 
@@ -97,7 +98,7 @@ export function lockOptions(name: string, options: LockOptions | undefined): Loc
   for (const [key, value] of Object.entries(sent)) {
     check(!/^(op|id|name)$/i.test(key), `${key} is not an option of a lock`, value);
     if (key === 'metadata' && typeof value === 'object') checkMetadata(value);
-    else check(survivesJSON(value), `${key} must be a finite number, a boolean or a string`, value);
+    else check(survivesJSON(value), `${cut(key, 60)} must be a finite number, a boolean or a string`, value);
   }
   const json = JSON.stringify(sent, (_, value) => value ?? undefined);
   check(json.length <= 65_536, 'options must have at most 64 KiB', sent);
@@ -107,7 +108,7 @@ export function lockOptions(name: string, options: LockOptions | undefined): Loc
 function checkMetadata(metadata: object): void {
   check(!(Symbol.iterator in metadata), 'metadata must be an object of strings', metadata);
   for (const [key, value] of Object.entries(metadata)) {
-    check(value == null || survivesJSON(value), `metadata.${key} must be a string`, value);
+    check(value == null || survivesJSON(value), `metadata.${cut(key, 60)} must be a string`, value);
   }
 }
 
@@ -137,5 +138,9 @@ export function checkNoMore(signature: string, rest: unknown[]): void {
 }
 
 export function check(valid: boolean, rule: string, value: unknown): void {
-  if (!valid) throw new TypeError(`${rule}, got ${inspect(value, { maxStringLength: 60 })}`);
+  if (!valid) throw new TypeError(`${rule}, got ${cut(inspect(value, { maxStringLength: 60 }), 300)}`);
+}
+
+function cut(text: string, most: number): string {
+  return text.length > most ? `${text.slice(0, most)}...` : text;
 }

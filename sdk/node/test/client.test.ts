@@ -125,11 +125,23 @@ test('errors name the cause', async () => {
   old.close();
 });
 
+test('an error shows only the beginning of a long value', async () => {
+  const long = 'x'.repeat(100_000);
+  const isShort = ({ message }: Error) => message.includes('xxx') && message.length < 500;
+  assert.throws(() => new Client({ socket: long }), isShort);
+  assert.throws(() => new Client({ [long]: 1 }), isShort);
+  await using client = new Client();
+  await assert.rejects(client.lock(long), isShort);
+  for (const options of [{ [long]: 1 }, { [long]: NaN }, { metadata: { [long]: NaN } }, new Error(long)]) {
+    await assert.rejects(client.lock('a', options as object), isShort);
+  }
+});
+
 test('wrong arguments change nothing', async () => {
   assert.throws(() => new Client({ ttlMs: 10 }), /ttlMs must be from 200 to 86400000, got 10/);
   assert.throws(() => new Client({ ttlMs: '5000' } as object), /ttlMs must be a whole number .*, got '5000'/);
   assert.throws(() => new Client({ socket: 7 } as object), /socket must be a path, got 7/);
-  assert.throws(() => new Client({ socket: '/a'.repeat(60) }), /socket must be a path of 1 to 108 bytes/);
+  assert.throws(() => new Client({ socket: '/a'.repeat(54) }), /socket must be a path of 1 to 107 bytes/);
   assert.throws(() => new Client({ ttl: 10 } as object), /are socket, ttlMs, graceMs and programName, got { ttl: 10 }/);
   await using client = new Client(HASTY);
   await using lock = await client.lock('kept');

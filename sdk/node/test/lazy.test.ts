@@ -132,7 +132,7 @@ test('a rejection in an array is not hidden', async (t) => {
     aborted(lock.signal).then(() => assert.fail(declined)),
   ];
   await assert.rejects(client.withLock('rejects', { holdAtMostMs: 500 }, loses), { reason: 'LOST' });
-  assert.match(`${warnings}`, /the work has returned a rejected promise: Error: card declined/);
+  assert.match(`${warnings}`, /the work has returned a rejected promise: Error: card declined\. .*Promise\.all\(/);
   await assert.rejects(
     client.withLock('rejects', () => [Promise.reject(declined), observable]),
     { cause: declined },
