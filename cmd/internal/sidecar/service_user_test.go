@@ -73,7 +73,12 @@ func TestCheckFailsIfTheServiceCannotUseAFile(t *testing.T) {
 		{name: "a continued line", settings: "policy-file: " + forGroup, dropIn: "SupplementaryGroups=daemon \\\r\n# for the policy\r\n  root"},
 		{name: "a line that only continues another", settings: "policy-file: " + closed, dropIn: "Environment=A=1 \\\n  User=root", denied: closed},
 		{name: "another section", settings: "policy-file: " + closed, dropIn: "[X-Notes]\nUser=root", denied: closed},
-		{name: "a malformed drop-in", settings: "policy-file: " + forGroup, dropIn: "oops\nSupplementaryGroups=root"},
+		{name: "a setting after a line without one", settings: "policy-file: " + forGroup, dropIn: "oops\nSupplementaryGroups=root"},
+		{name: "a line without a setting", settings: "policy-file: " + closed, dropIn: "NoNewPrivileges\nUser", denied: closed},
+		{name: "a long line", settings: "policy-file: " + closed, dropIn: "IPAddressAllow=" + strings.Repeat("10.0.0.1 ", 10_000), denied: closed},
+		{name: "a malformed header", settings: "policy-file: " + closed, dropIn: "[Unit\n[Service]\nUser=root", denied: closed},
+		{name: "a header in small letters", settings: "policy-file: " + closed, dropIn: "[service]\nUser=root", denied: closed},
+		{name: "an escaped backslash", settings: "policy-file: " + closed, dropIn: "Environment=A=\\\\\n User = root "},
 		{name: "a drop-in for all services", settings: "policy-file: " + forGroup, forAll: "SupplementaryGroups=root"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -4,7 +4,6 @@ package sidecar
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -15,11 +14,9 @@ import (
 	"strings"
 	"syscall"
 
-	unitfile "github.com/coreos/go-systemd/v22/unit"
 	"github.com/spf13/pflag"
 
 	"github.com/raftlock/raftlock/agent/daemon/options"
-	"github.com/raftlock/raftlock/internal/typed"
 )
 
 // systemdRoot is the directory below which systemd's files are. Tests replace it.
@@ -46,12 +43,16 @@ var unitDirectories = []string{
 	"run/systemd/generator.early", "run/systemd/system.control", "etc/systemd/system.control",
 }
 
-// unitComment matches a comment. systemd skips those within a continued line too, but go-systemd does not.
-var unitComment = regexp.MustCompile(`(?m)^[ \t]*[#;].*\n?`)
+var (
+	// unitComment matches a comment, which may stand within a continued line.
+	unitComment = regexp.MustCompile(`(?m)^[ \t]*[#;].*\n?`)
+	// unitLineEnds joins continued lines. A backslash that another one escapes continues none.
+	unitLineEnds = strings.NewReplacer(`\\`, `\\`, "\\\n", " ")
+)
 
 // readUnit reads the section of a unit's type, such as [Service], with its drop-ins. It reads the files, because
-// systemctl needs D-Bus unless root calls it.
-func readUnit(name string) (unitSettings, error) {
+// systemctl needs D-Bus unless root calls it. go-systemd's parser refuses files that systemd accepts.
+func readUnit(name string) unitSettings {
 	kind := strings.TrimPrefix(filepath.Ext(name), ".")
 	files := map[string]string{}              // by the drop-in's name, or "" for the unit itself
 	for _, of := range []string{kind, name} { // the unit's own drop-ins replace those for all units of its type
@@ -69,33 +70,38 @@ func readUnit(name string) (unitSettings, error) {
 	settings := unitSettings{}
 	for _, key := range slices.Sorted(maps.Keys(files)) {
 		text, _ := os.ReadFile(files[key]) // an unreadable file sets nothing
-		lines, err := unitfile.DeserializeOptions(strings.NewReader(unitComment.ReplaceAllString(typed.Text(string(text)), "")))
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", files[key], err)
-		}
-		for _, line := range lines {
-			switch value := strings.TrimSpace(strings.ReplaceAll(line.Value, "\\\n", " ")); {
-			case !strings.EqualFold(line.Section, kind):
-			case value == "":
-				settings[line.Name] = nil
-			default:
-				settings[line.Name] = append(settings[line.Name], value)
-			}
-		}
+		settings.read(string(text), "["+strings.ToUpper(kind[:1])+kind[1:]+"]")
 	}
-	return settings, nil
+	return settings
 }
 
-// readSocketUnit returns the settings of socketUnit, or none if its files are malformed.
-func readSocketUnit() unitSettings {
-	settings, _ := readUnit(socketUnit)
-	return settings
+// read adds the settings below a header in one file. Like systemd, it skips a line that is no setting, and stops at a
+// malformed header.
+func (u unitSettings) read(text, header string) {
+	text = strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text) + "\n"
+	section := ""
+	for line := range strings.Lines(unitLineEnds.Replace(unitComment.ReplaceAllString(text, ""))) {
+		line = strings.Trim(line, " \t\n")
+		name, value, isSetting := strings.Cut(line, "=")
+		name, value = strings.TrimRight(name, " \t"), strings.TrimLeft(value, " \t")
+		switch {
+		case strings.HasPrefix(line, "[") && !strings.HasSuffix(line, "]"):
+			return
+		case strings.HasPrefix(line, "["):
+			section = line
+		case section != header || !isSetting:
+		case value == "":
+			u[name] = nil
+		default:
+			u[name] = append(u[name], value)
+		}
+	}
 }
 
 // isForUnit reports whether the settings are for the agent that systemd runs. Those that name another socket are
 // for another agent, unless they are in the service's own settings file.
 func (f *flags) isForUnit(settingsFile string) bool {
-	return !f.opt.Dev && (isDefaultFile(settingsFile) || f.opt.Socket == options.Default().Socket || f.opt.Socket == readSocketUnit().last("ListenStream"))
+	return !f.opt.Dev && (isDefaultFile(settingsFile) || f.opt.Socket == options.Default().Socket || f.opt.Socket == readUnit(socketUnit).last("ListenStream"))
 }
 
 // isDefaultFile reports whether path is the service's own settings file, however it is spelled.
@@ -110,7 +116,7 @@ const socketUnit = "raftlock.socket"
 // useUnitsSocket makes a check see the socket's group as raftlock.service would, and returns the error that
 // the service would get for it. A check has no socket from systemd, so it reads the unit.
 func (f *flags) useUnitsSocket(settingsFile string) error {
-	unit := readSocketUnit()
+	unit := readUnit(socketUnit)
 	socket := unit.last("ListenStream")
 	if socket == "" || !f.isForUnit(settingsFile) || !systemdRuns() {
 		return nil
