@@ -75,6 +75,17 @@ func TestFileCountsLeast(t *testing.T) {
 	}
 }
 
+func TestAStartLogsWhatOverridesTheFile(t *testing.T) {
+	path := written(t, "zone: hunter2\nlimit-rate: 50\nname: same\n")
+	env := map[string]string{"RAFTLOCK_ZONE": "hunter3", "RAFTLOCK_NAME": "same"}
+	_, _, log := try(env, "", "--config", path, "--limit-rate", "5", "--log-level", "info", "--dev", "--dev-dir", "/dev/null/x") // the start fails
+	for _, want := range []string{"setting=zone by=RAFTLOCK_ZONE file=" + path + ":1\n", "setting=limit-rate by=--limit-rate file=" + path + ":2\n"} {
+		if !strings.Contains(log, want) || strings.Count(log, "overrides") != 2 || strings.Contains(log, "hunter") {
+			t.Errorf("got %q, want %q and no value", log, want)
+		}
+	}
+}
+
 func TestFileMistakes(t *testing.T) {
 	for _, c := range []struct {
 		name string

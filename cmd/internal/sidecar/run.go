@@ -11,6 +11,7 @@ import (
 	"os"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/raftlock/raftlock/agent/daemon"
 	"github.com/raftlock/raftlock/agent/daemon/address"
@@ -35,6 +36,11 @@ func (f *flags) run(cmd *cobra.Command) error {
 	for _, remark := range f.warnings {
 		log.Warn("possible mistake in the settings", "reason", remark)
 	}
+	cmd.Flags().VisitAll(func(flag *pflag.Flag) {
+		for _, line := range flag.Annotations[overrides] { // without the values, which may be misplaced secrets
+			log.Info("a flag or variable overrides another value in the settings file", "setting", flag.Name, "by", f.origins[flag.Name], "file", line)
+		}
+	})
 	if opt.Dev {
 		dir, err := f.devDirectory()
 		if err := errors.Join(err, storage.MakeDir(dir)); err != nil {
