@@ -79,7 +79,7 @@ func TestAdmittedRequestsCountToo(t *testing.T) {
 		time.Sleep(time.Second / 2)
 		l.send(1, "a", "curl", 5)
 		time.Sleep(time.Second / 2)
-		if _, _, ok := l.Enter("a", "", 0); !ok {
+		if _, _, ok := enter(l, "a", "", 0); !ok {
 			t.Error("refused after a second")
 		}
 		l.Enter("a", "", 0) // refused by the limit on requests in flight
@@ -110,7 +110,7 @@ func TestOtherLimitsLeaveNoLine(t *testing.T) {
 	withLog(t, func(t *testing.T, l *Limiter, log lines) {
 		l.Enter("a", "curl", 5)
 		time.Sleep(time.Second)
-		if _, _, ok := l.Enter("a", "curl", 5); ok {
+		if _, _, ok := enter(l, "a", "curl", 5); ok {
 			t.Error("two requests are in flight")
 		}
 		log.want(t)

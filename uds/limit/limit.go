@@ -59,41 +59,31 @@ type counts struct {
 // New makes a Limiter.
 func New(c Config) *Limiter { return &Limiter{c: c, of: make(map[string]*counts)} }
 
-// lasting names the requests that a retry cannot wait out.
-const lasting = ", which includes open watches and waits without a session (one watch with a prefix can replace many)"
-
-// Limits describes the limits of one identity in words, for the error of a refused
-// request.
+// Limits describes the limit on the rate, for the error of a request that Admit or Renew has refused.
 func (l *Limiter) Limits() string {
-	if l.c.Rate == Off {
-		return fmt.Sprintf("one user may have %d requests in flight (--limit-concurrent)%s", l.c.Concurrent, lasting)
-	}
-	text := fmt.Sprintf("one user may make %d requests per second (--limit-rate) in bursts of up to %d (--limit-burst)", l.c.Rate, l.c.Burst)
-	if l.c.Concurrent != Off {
-		text += fmt.Sprintf(", and have %d in flight (--limit-concurrent)%s", l.c.Concurrent, lasting)
-	}
-	return text
+	return fmt.Sprintf("one user may make %d requests per second (--limit-rate) in bursts of up to %d (--limit-burst)", l.c.Rate, l.c.Burst)
 }
 
-// Enter asks whether a request may begin. If ok is true, leave must be called once,
-// when the request has ended. If it is false, later says when to try again.
-func (l *Limiter) Enter(identity, command string, pid int32) (leave func(), later time.Duration, ok bool) {
+// Enter asks whether a request may begin. If reached is "", leave must be called once, when the request has ended.
+// Otherwise reached describes the limit that refuses the request, and later says when to try again.
+func (l *Limiter) Enter(identity, command string, pid int32) (leave func(), later time.Duration, reached string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n, from := l.find(identity), process{command, pid}
 	if l.c.Concurrent != Off && n.concurrent >= l.c.Concurrent {
 		n.count(n.requests, from)
-		return nil, concurrentLater, false
+		return nil, concurrentLater, fmt.Sprintf("one user may have %d requests in flight (--limit-concurrent), "+
+			"which includes open watches and waits without a session (one watch with a prefix can replace many)", l.c.Concurrent)
 	}
-	if later, ok = l.take(n, n.requests, from); !ok {
-		return nil, later, false
+	if later, ok := l.take(n, n.requests, from); !ok {
+		return nil, later, l.Limits()
 	}
 	n.concurrent++
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		n.concurrent--
-	}, 0, true
+	}, 0, ""
 }
 
 // Admit counts a request against the rate only. It is for requests on a session's

@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,22 +38,22 @@ func TestRate(t *testing.T) {
 
 func TestConcurrent(t *testing.T) {
 	l := New(Config{Rate: Off, Burst: Off, Concurrent: 2})
-	leave, _, ok := l.Enter("a", "", 0)
-	_, _, ok2 := l.Enter("a", "", 0)
+	leave, _, ok := enter(l, "a", "", 0)
+	_, _, ok2 := enter(l, "a", "", 0)
 	if !ok || !ok2 {
 		t.Fatal("refused below the limit")
 	}
-	if _, later, ok := l.Enter("a", "", 0); ok || later <= 0 {
+	if _, later, ok := enter(l, "a", "", 0); ok || later <= 0 {
 		t.Fatalf("three at once: %v, later %v", ok, later)
 	}
 	if _, ok := l.Admit("a", "", 0); !ok {
 		t.Error("a request on a session's stream is refused because of others")
 	}
-	if _, _, ok := l.Enter("b", "", 0); !ok {
+	if _, _, ok := enter(l, "b", "", 0); !ok {
 		t.Error("another identity is refused for it")
 	}
 	leave()
-	if _, _, ok := l.Enter("a", "", 0); !ok {
+	if _, _, ok := enter(l, "a", "", 0); !ok {
 		t.Error("room is not given back")
 	}
 }
@@ -62,11 +63,11 @@ func TestRefusedForRateIsNotUnderWay(t *testing.T) {
 		l := New(Config{Rate: 1, Burst: 1, Concurrent: 1})
 		leave, _, _ := l.Enter("a", "", 0)
 		leave()
-		if _, _, ok := l.Enter("a", "", 0); ok {
+		if _, _, ok := enter(l, "a", "", 0); ok {
 			t.Fatal("past the rate")
 		}
 		time.Sleep(time.Second)
-		if _, _, ok := l.Enter("a", "", 0); !ok {
+		if _, _, ok := enter(l, "a", "", 0); !ok {
 			t.Error("refused requests are counted as under way")
 		}
 	})
@@ -75,7 +76,7 @@ func TestRefusedForRateIsNotUnderWay(t *testing.T) {
 func TestOffIsAny(t *testing.T) {
 	l := New(Config{Rate: Off, Burst: Off, Concurrent: Off})
 	for range 100_000 {
-		if _, _, ok := l.Enter("a", "", 0); !ok {
+		if _, _, ok := enter(l, "a", "", 0); !ok {
 			t.Fatal("refused")
 		}
 	}
@@ -85,22 +86,30 @@ func BenchmarkEnter(b *testing.B) {
 	l := New(Config{Rate: RateDefault, Burst: BurstDefault, Concurrent: ConcurrentDefault})
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {
-			if leave, _, ok := l.Enter("uid:1000", "", 0); ok {
+			if leave, _, ok := enter(l, "uid:1000", "", 0); ok {
 				leave()
 			}
 		}
 	})
 }
 
-// The error of a refused request names the limits, with their numbers and flags.
-func TestLimitsAreNamed(t *testing.T) {
-	for want, c := range map[string]Config{
-		"one user may make 10 requests per second (--limit-rate) in bursts of up to 5 (--limit-burst), and have 3 in flight (--limit-concurrent)" + lasting: {Rate: 10, Burst: 5, Concurrent: 3},
-		"one user may make 10 requests per second (--limit-rate) in bursts of up to 5 (--limit-burst)":                                                      {Rate: 10, Burst: 5, Concurrent: Off},
-		"one user may have 3 requests in flight (--limit-concurrent)" + lasting:                                                                             {Rate: Off, Burst: Off, Concurrent: 3},
-	} {
-		if got := New(c).Limits(); got != want {
-			t.Errorf("%+v: %s", c, got)
+// enter is Enter, for tests that do not ask which limit was reached.
+func enter(l *Limiter, identity, command string, pid int32) (leave func(), later time.Duration, ok bool) {
+	leave, later, reached := l.Enter(identity, command, pid)
+	return leave, later, reached == ""
+}
+
+func TestARefusalNamesOnlyTheLimitThatWasReached(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := New(Config{Rate: 10, Burst: 1, Concurrent: 1})
+		leave, _, _ := l.Enter("a", "", 0)
+		if _, _, got := l.Enter("a", "", 0); !strings.Contains(got, "1 requests in flight (--limit-concurrent)") || strings.Contains(got, "--limit-rate") {
+			t.Errorf("with a request in flight: %q", got)
 		}
-	}
+		leave()
+		const want = "one user may make 10 requests per second (--limit-rate) in bursts of up to 1 (--limit-burst)"
+		if _, _, got := l.Enter("a", "", 0); got != want || l.Limits() != want {
+			t.Errorf("above the rate: %q and %q", got, l.Limits())
+		}
+	})
 }

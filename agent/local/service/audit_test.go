@@ -17,8 +17,8 @@ import (
 // full is a limiter that refuses everything but renewals.
 type full struct{}
 
-func (full) Enter(string, string, int32) (func(), time.Duration, bool) {
-	return nil, time.Second, false
+func (full) Enter(string, string, int32) (func(), time.Duration, string) {
+	return nil, time.Second, "the limit"
 }
 func (full) Admit(string, string, int32) (time.Duration, bool) { return time.Second, false }
 func (full) Renew(string, string, int32) (time.Duration, bool) { return 0, true }

@@ -15,15 +15,15 @@ import (
 // refused, and later says how long to wait before the next try. command and pid are those of the
 // calling process, or zero if unknown.
 type Limiter interface {
-	// Enter counts a request: a read, or an acquire for as long as it waits. If ok is
-	// true, leave must be called when the request has ended.
-	Enter(identity, command string, pid int32) (leave func(), later time.Duration, ok bool)
+	// Enter counts a request: a read, or an acquire for as long as it waits. If reached is "",
+	// leave must be called when the request has ended. Otherwise it describes the limit that refuses the request.
+	Enter(identity, command string, pid int32) (leave func(), later time.Duration, reached string)
 	// Admit counts a request against the rate only.
 	Admit(identity, command string, pid int32) (later time.Duration, ok bool)
 	// Renew counts a renewal. Renewals must have their own limit, so that other requests cannot
 	// starve them.
 	Renew(identity, command string, pid int32) (later time.Duration, ok bool)
-	// Limits describes what is allowed, for the error of a refused request.
+	// Limits describes the limit on the rate, for the error of a refused request.
 	Limits() string
 }
 
@@ -127,10 +127,10 @@ func (s *API) enterWait(ctx context.Context, d demand, e effect) (leave, lasts f
 	}
 	from := s.callingProcess(ctx)
 	for range d.places {
-		uncount, later, ok := s.cfg.Limiter.Enter(identity, from.Command, from.PID)
-		if !ok {
+		uncount, later, reached := s.cfg.Limiter.Enter(identity, from.Command, from.PID)
+		if reached != "" {
 			leave()
-			return nil, nil, s.limited("requests of "+identity, later)
+			return nil, nil, limited("requests of "+identity, reached, later)
 		}
 		counted = append(counted, uncount)
 	}
@@ -166,7 +166,7 @@ func (s *API) admitRenewal(ctx context.Context, identity string) error {
 	}
 	from := s.callingProcess(ctx)
 	if later, ok := s.cfg.Limiter.Renew(identity, from.Command, from.PID); !ok {
-		return s.limited("renewals of "+identity, later)
+		return limited("renewals of "+identity, s.cfg.Limiter.Limits(), later)
 	}
 	return nil
 }

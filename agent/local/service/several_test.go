@@ -30,11 +30,11 @@ type counting struct {
 	limit, entered, left int
 }
 
-func (l *counting) Enter(string, string, int32) (leave func(), later time.Duration, ok bool) {
+func (l *counting) Enter(string, string, int32) (leave func(), later time.Duration, reached string) {
 	if l.entered++; l.entered > l.limit {
-		return nil, time.Second, false
+		return nil, time.Second, "the limit"
 	}
-	return func() { l.left++ }, 0, true
+	return func() { l.left++ }, 0, ""
 }
 
 // GetSeveral returns for each lock what a Get returns, or the reason why it is refused.

@@ -95,8 +95,8 @@ func TestStatusInACrowd(t *testing.T) {
 		Identity: func(context.Context) (string, bool) { return "uid:7", true },
 		Limiter:  l, Seen: func() []Seen { return nil }, Log: slog.New(slog.DiscardHandler),
 	})
-	leave, _, ok := l.Enter("uid:7", "", 0)
-	if !ok {
+	leave, _, reached := l.Enter("uid:7", "", 0)
+	if reached != "" {
 		t.Fatal("the first request is refused")
 	}
 	defer leave()
