@@ -23,7 +23,9 @@ type OwnerWatch struct {
 	Tenant bool
 	// AuditPath is the audit log, or "".
 	AuditPath string
-	Unit      UnitDirectories
+	// AuditWritesTo reports whether events go to a file. It may be nil.
+	AuditWritesTo func(fs.FileInfo) bool
+	Unit          UnitDirectories
 
 	// tolerated has the other users whose directories this process may change all the same, by path.
 	tolerated map[string]uint32
@@ -74,7 +76,8 @@ func (w *OwnerWatch) checkAuditLog() error {
 		return nil
 	}
 	var fault error
-	if info, err := os.Stat(path); err == nil && info.IsDir() {
+	info, missing := os.Stat(path)
+	if missing == nil && info.IsDir() {
 		fault = fmt.Errorf("%s is a directory: move it away, or name a file", path)
 	} else if err := unix.Access(path, unix.W_OK); errors.Is(err, unix.EROFS) {
 		fault = fmt.Errorf("%s: %w: make it writable, or name another file", path, err)
@@ -83,10 +86,15 @@ func (w *OwnerWatch) checkAuditLog() error {
 	} else if _, fault = os.Stat(filepath.Dir(path)); fault == nil {
 		fault = hraft.CheckAccess(filepath.Dir(path), unix.W_OK|unix.X_OK)
 	}
-	if fault != nil {
+	switch {
+	case fault == nil:
+		return nil
+	case w.AuditWritesTo == nil || errors.Is(missing, fs.ErrPermission) || w.AuditWritesTo(info):
 		return fmt.Errorf("--audit-log: %w", fault)
+	case missing == nil && errors.Is(fault, fs.ErrPermission) && int(ownerOf(info)) != os.Geteuid():
+		fault = fmt.Errorf("%s belongs to user id %d: give it to the agent's user (user id %d)", path, ownerOf(info), os.Geteuid())
 	}
-	return nil
+	return fmt.Errorf("--audit-log: events are not being written to it now: %w; then send the agent SIGHUP", fault)
 }
 
 // UnitDirectories are those that systemd creates for the agent's user before each start.

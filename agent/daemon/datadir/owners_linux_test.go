@@ -68,6 +68,7 @@ func TestOwnerWatchAgreesWithAStart(t *testing.T) {
 		change       string
 		capabilities uint32
 		tenant       bool
+		rotated      bool   // the agent has another file open than the audit log
 		unit         string // a directory that systemd manages
 		want         string
 	}{
@@ -85,6 +86,9 @@ func TestOwnerWatchAgreesWithAStart(t *testing.T) {
 		{change: "install -m 644 /dev/null logs/audit", unit: "logs", want: "/logs/audit: permission denied"},
 		{change: "install -m 644 /dev/null logs/audit; chgrp 4 logs", unit: "logs"},
 		{change: "rm logs/audit; install -d -o 4242 logs/audit", want: "/logs/audit is a directory"},
+		{change: "install -m 644 /dev/null logs/audit", rotated: true, want: "/logs/audit belongs to user id 0: give it to the agent's user (user id 4242); then send"},
+		{change: "rm logs/audit; chown 0 logs", rotated: true, want: "events are not being written to it now"},
+		{change: "rm logs/audit", rotated: true},
 		{change: "rm logs/audit"},
 		{change: "rm logs/audit; chown 0 logs", want: "/logs: permission denied"},
 		{change: "rm -r logs", want: "/logs: no such file"},
@@ -97,6 +101,7 @@ func TestOwnerWatchAgreesWithAStart(t *testing.T) {
 			}
 			t.Cleanup(func() { _ = os.RemoveAll(dir) })
 			w := OwnerWatch{Dir: &Dir{path: filepath.Join(dir, "data")}, Tenant: c.tenant, AuditPath: filepath.Join(dir, "logs", "audit")}
+			w.AuditWritesTo = func(os.FileInfo) bool { return !c.rotated }
 			if c.unit != "" {
 				w.Unit = []string{filepath.Join(dir, c.unit)}
 			}

@@ -243,6 +243,11 @@ func TestNewFile(t *testing.T) {
 		}
 		l.Reopen()
 		record("d")
+		for name, want := range map[string]bool{path + ".1": false, path + ".2": true, path: false} {
+			if info, err := os.Stat(name); err != nil || l.WritesTo(info) != want {
+				t.Errorf("WritesTo(%s) is not %t: %v", name, want, err)
+			}
+		}
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}

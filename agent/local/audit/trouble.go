@@ -1,6 +1,8 @@
 package audit
 
 import (
+	"io/fs"
+	"os"
 	"strconv"
 	"time"
 
@@ -24,6 +26,12 @@ func (l *Log) Trouble() *finding.Finding {
 		return finding.TenantsAuditLost.New(finding.Values{"count": l.lost, "event": strconv.Quote(Dropped)})
 	}
 	return nil
+}
+
+// WritesTo reports whether this is the file that the log has open.
+func (l *Log) WritesTo(file fs.FileInfo) bool {
+	open, err := l.opened.Load().Stat()
+	return err == nil && os.SameFile(open, file)
 }
 
 // countLost counts an event that has found no room. The caller holds mu.
