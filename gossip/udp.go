@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// udpFailuresMin is how many failures in a row show that UDP is blocked. Single packets
+	// udpFailuresMin is how many failures in a row show that UDP does not work. Single packets
 	// get lost in every network.
 	udpFailuresMin = 3
 	// udpQuiet is the time without a failure after which the count starts again. memberlist probes at least
@@ -28,7 +28,7 @@ const (
 // that a packet could not be sent. It reports these in no other way. The submatch is the agent's name.
 var udpFailure = regexp.MustCompile(`^\[\w+\] memberlist: (?:Was able to connect to (.{1,128})#\w+ over TCP but UDP probes failed|.*write udp .*: operation not permitted)`)
 
-// udpWatch detects blocked UDP from memberlist's log lines, so that one warning is logged instead
+// udpWatch detects failing UDP from memberlist's log lines, so that one warning is logged instead
 // of one per packet. It is safe for concurrent use.
 type udpWatch struct {
 	mu       sync.Mutex // guards the rest
@@ -46,12 +46,7 @@ type udpFilter struct {
 
 func (f udpFilter) Write(line []byte) (int, error) {
 	if match := udpFailure.FindSubmatch(line); match != nil && f.pool.udp.failed(string(match[1])) {
-		message := "gossip cannot use UDP"
-		detail, blocked := f.pool.diagnoseUDP()
-		if blocked {
-			message = "UDP is blocked"
-		}
-		f.pool.log.Warn(message, slog.String("detail", finding.Sentence(detail)))
+		f.pool.log.Warn("gossip cannot use UDP", slog.String("detail", finding.Sentence(f.pool.UDPProblem())))
 	}
 	return f.next.Write(line)
 }
@@ -76,29 +71,23 @@ func (w *udpWatch) failed(agent string) bool {
 
 // UDPProblem says where UDP fails, or returns nil if UDP works.
 func (p *Pool) UDPProblem() *finding.Finding {
-	problem, _ := p.diagnoseUDP()
-	return problem
-}
-
-// diagnoseUDP is UDPProblem. blocked is true if the agent knows no cause but the network or overload.
-func (p *Pool) diagnoseUDP() (problem *finding.Finding, blocked bool) {
-	port, keys, loopback := p.gossipAddress().Port(), p.metadata().keys, p.ownLoopback()
+	address, keys, loopback := p.gossipAddress(), p.metadata().keys, p.ownLoopback()
 	w := &p.udp
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.failures < udpFailuresMin || time.Since(w.last) >= udpQuiet {
-		return nil, false
+		return nil
 	}
 	if loopback != "" && p.onAnotherHost(w.agents) {
-		return finding.UDPOnLoopback.New(finding.Values{"address": loopback}), false
+		return finding.UDPOnLoopback.New(finding.Values{"address": loopback})
 	}
 	if w.unsent {
-		return finding.UDPNotSent.New(finding.Values{"port": port}), true
+		return finding.UDPNotSent.New(finding.Values{"port": address.Port()})
 	}
 	if names := p.withoutCommonKey(keys, w.agents); len(names) > 0 {
-		return finding.UDPWithoutKey.New(finding.Values{"agents": strings.Join(names, ", ")}), false
+		return finding.UDPWithoutKey.New(finding.Values{"agents": strings.Join(names, ", ")})
 	}
-	return finding.UDPUnanswered.New(finding.Values{"agents": strings.Join(w.agents, ", "), "port": port}), true
+	return finding.UDPUnanswered.New(finding.Values{"agents": strings.Join(w.agents, ", "), "address": address, "port": address.Port()})
 }
 
 // ownLoopback returns the address on which this agent listens, or that it advertises, if that is a loopback address.

@@ -7,11 +7,11 @@ import (
 )
 
 func TestALoopbackAddressIsNotBlamedOnTheFirewall(t *testing.T) {
-	for _, c := range []struct{ bind, advertise, peer, message, detail string }{
-		{"127.0.1.1", "", "10.0.0.2:7946", "gossip cannot use UDP", "the loopback address 127.0.1.1"},
-		{"10.0.0.1", "127.0.0.1", "10.0.0.2:7946", "gossip cannot use UDP", "the loopback address 127.0.0.1"},
-		{"127.0.1.1", "", "127.0.1.2:7946", "UDP is blocked", "allow UDP port"},
-		{"10.0.0.1", "", "10.0.0.2:7946", "UDP is blocked", "allow UDP port"},
+	for _, c := range []struct{ bind, advertise, peer, detail string }{
+		{"127.0.1.1", "", "10.0.0.2:7946", "the loopback address 127.0.1.1"},
+		{"10.0.0.1", "127.0.0.1", "10.0.0.2:7946", "the loopback address 127.0.0.1"},
+		{"127.0.1.1", "", "127.0.1.2:7946", "allow UDP port"},
+		{"10.0.0.1", "", "10.0.0.2:7946", "allow UDP port"},
 	} {
 		var out journal
 		p := &Pool{log: out.logger(), cfg: Config{Bind: c.bind, Advertise: c.advertise}}
@@ -20,7 +20,7 @@ func TestALoopbackAddressIsNotBlamedOnTheFirewall(t *testing.T) {
 		for range udpFailuresMin {
 			library.Print("[WARN] memberlist: Was able to connect to h2#1f over TCP but UDP probes failed")
 		}
-		if out.count("level=WARN", c.message, c.detail) != 1 || out.count() != 1 {
+		if out.count("level=WARN", "gossip cannot use UDP", c.detail) != 1 || out.count() != 1 {
 			t.Errorf("with %+v, the log has\n%s", c, out.text.String())
 		}
 	}

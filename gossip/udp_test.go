@@ -13,7 +13,7 @@ import (
 
 func TestBlockedUDPIsLoggedOnce(t *testing.T) {
 	for line, want := range map[string]string{
-		"[WARN] memberlist: Was able to connect to h#2#1f over TCP but UDP probes failed, network may be misconfigured":                     "gossip reaches h#2 over TCP, but not over UDP; allow UDP port 7946 between all hosts; until then, agents learn late of hosts that come or go; if the port is open, look for an overloaded host",
+		"[WARN] memberlist: Was able to connect to h#2#1f over TCP but UDP probes failed, network may be misconfigured":                     "gossip reaches h#2 over TCP, but no UDP answers arrive at this agent's advertised address 10.0.0.1:7946; check that the other hosts can reach this one there (--advertise, --bind), and allow UDP port 7946 between all hosts; if both are right, look for an overloaded host",
 		"[ERR] memberlist: Failed to send gossip to 10.0.0.2:7946: write udp 10.0.0.1:7946->10.0.0.2:7946: sendto: operation not permitted": "does not let gossip send UDP; allow UDP port 7946",
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -34,7 +34,7 @@ func TestBlockedUDPIsLoggedOnce(t *testing.T) {
 			if got := finding.Sentence(p.UDPProblem()); !strings.Contains(got, want) {
 				t.Errorf("the problem is %q, want %q", got, want)
 			}
-			if out.count("level=WARN", "UDP is blocked", want) != 1 || out.count("level=DEBUG") != out.count()-1 {
+			if out.count("level=WARN", "gossip cannot use UDP", want) != 1 || out.count("level=DEBUG") != out.count()-1 {
 				t.Errorf("the log has\n%s", out.text.String())
 			}
 			time.Sleep(udpQuiet)

@@ -68,7 +68,7 @@ var (
 	CannotConnect  = row(Row{
 		Code: "cannot_connect", Severity: Problem, Manual: "docs/repair.md#a-connection-fails",
 		Hides: []string{"no_answer", "silent_member", "unlinked_member", "not_in_gossip", "udp", "own_loopback", "loopback", "outer_address", "voters_down"},
-		Text:  "this host cannot open connections: {error}", Cure: "the cluster may work without it; see {manual}",
+		Text:  "this host cannot open connections: {error}", Cure: "see {manual}",
 	})
 	Certificate = row(Row{
 		Code: "certificate", Severity: Problem, Symptom: true, Hides: []string{"voters_down"}, Manual: "docs/operate.md#keys-and-certificates",
@@ -125,7 +125,7 @@ var (
 		"if it is down, start it. Only if its data is lost for good, run raftlock admin forget-founder {cluster} on each agent that waits for {founder}")
 	Isolated = row(Row{
 		Code: "isolated", Severity: Problem, Symptom: true, Manual: "docs/repair.md#a-host-is-cut-off",
-		Text: "sees no other agent, and the cluster may work without this host",
+		Text: "sees no other agent",
 	})
 	IsolatedLong = Isolated.orCure("if this persists, check that the other hosts run, and the network")
 	TwoClusters  = row(Row{
@@ -201,7 +201,7 @@ var (
 // or started looks the same for some seconds, and so does one that is too overloaded to report that.
 const (
 	checkPeerPort   = "if this persists, check the firewall (TCP, the peer port)" + checkPath
-	checkAddress    = "if this persists, check that the agent still listens at that address, the firewall (TCP, the peer port)" + checkPath
+	checkAddress    = "if this persists, check that the agent advertises the right address and listens there, the firewall (TCP, the peer port)" + checkPath
 	checkGossipPort = "if this persists, check the firewall (UDP and TCP, the gossip port)" + checkPath
 	checkPath       = " and the load on both hosts, and look for lost packets or a full link"
 )
@@ -250,9 +250,9 @@ var (
 		Text: "this host's firewall does not let gossip send UDP",
 		Cure: "allow UDP port {port} between all hosts; until then, agents learn late of hosts that come or go",
 	})
-	UDPUnanswered = UDPNotSent.or("gossip reaches {agents} over TCP, but not over UDP",
-		"allow UDP port {port} between all hosts; until then, agents learn late of hosts that come or go; "+
-			"if the port is open, look for an overloaded host, lost packets or a full link")
+	UDPUnanswered = UDPNotSent.or("gossip reaches {agents} over TCP, but no UDP answers arrive at this agent's advertised address {address}",
+		"check that the other hosts can reach this one there (--advertise, --bind), and allow UDP port {port} between all hosts; "+
+			"if both are right, look for an overloaded host, lost packets or a full link")
 	UDPWithoutKey = UDPNotSent.or("gossip cannot decrypt the packets of {agents}, with which this agent has no key in common",
 		"give all hosts the same key file")
 	UDPOnLoopback = UDPNotSent.or("this agent has the loopback address {address}, which other hosts cannot reach", "change --bind or --advertise")

@@ -198,7 +198,7 @@ var table = []Metric{
 			"At the leader it is also 0 if its own disk hangs, or those of too many voters, or if the cluster is full."},
 	{problemNow, Gauge, "", []Label{{"problem", slices.Concat(problems, tenantProblems)}},
 		"1 for each problem that this agent has: it was told to drain; a write to its disk has hung for 2 s (voters and standbys only); " +
-			"UDP is blocked, or gossip does not hear the leader; or another one that raftlock status names, such as a detour. " +
+			"UDP fails, or gossip does not hear the leader; or another one that raftlock status names, such as a detour. " +
 			"The values that begin with tenants_ are for the operator of tenants, and exist only while they are 1: a server has its own, and the leader has all."},
 	{voterMissing, Gauge, "", []Label{{Name: "voter"}},
 		"At the leader, for each voter by name: 1 if it does not answer, sends no heartbeats, or its disk hangs; otherwise 0."},

@@ -115,11 +115,12 @@ func TestAlertForBlockedUDP(t *testing.T) {
 	deaf.block(t, rule{protocol: "udp", port: 7946, direction: "in", action: "drop"})
 	mute.block(t, rule{protocol: "udp", port: 7946, direction: "out", action: "drop"})
 	p.fires(hasProblem+deaf.Name+" gossip", hasProblem+mute.Name+" gossip")
-	deaf.says(t, "agent3 over TCP, but not over UDP; allow UDP port 7946")
+	deaf.says(t, "agent3 over TCP, but no UDP answers arrive at this agent's advertised address")
+	deaf.says(t, "allow UDP port 7946")
 	mute.says(t, "does not let gossip send UDP; allow UDP port 7946")
 	for _, a := range []*agent{deaf, mute} {
 		log := a.Log()
-		if lines := strings.Count(strings.ToLower(log), " udp "); lines == 0 || strings.Count(log, "UDP is blocked") != 1 || lines > 3 {
+		if lines := strings.Count(strings.ToLower(log), " udp "); lines == 0 || strings.Count(log, "gossip cannot use UDP") != 1 || lines > 3 {
 			t.Errorf("%s does not speak of UDP in one line:\n%s", a.Name, log)
 		}
 	}

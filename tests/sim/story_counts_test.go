@@ -273,7 +273,7 @@ func TestStoryDrainOfACutOffFollower(t *testing.T) {
 		leader, _, others := c.settledLeader()
 		defer c.W.Net.Cut(others[0].Host, others[1].Host)()
 		time.Sleep(10 * time.Second)
-		c.statusSays(health.NotCounted, "no connection to most other followers")
+		c.statusSays(health.NotCounted, fmt.Sprintf("it cannot connect to %s at ", others[1].Host))
 		for _, m := range []*Member{others[0], others[1], others[0], leader} {
 			if r := c.drain(m); r.Ready != (m == others[0]) {
 				c.Fatal("the drain of %s: %v", m.Host, r)

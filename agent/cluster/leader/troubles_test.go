@@ -69,3 +69,17 @@ func TestFollowersThatAreCutOff(t *testing.T) {
 		}
 	}
 }
+
+func TestAFollowerThatIsCutOffNamesTheConnection(t *testing.T) {
+	sound := &linkpb.RaftServer{ServerId: "1", Address: "10.0.0.1:7950"}
+	hidden := &linkpb.RaftServer{ServerId: "2", Address: "172.17.0.1:7950"}
+	markCutOff(map[*linkpb.RaftServer]*downlink{
+		sound:  {hello: &linkpb.Hello{Agent: "a"}, heard: &linkpb.Beat{Unreached: []string{"2"}}},
+		hidden: {hello: &linkpb.Hello{Agent: "b"}, heard: &linkpb.Beat{}},
+	})
+	for m, want := range map[*linkpb.RaftServer]string{sound: "it cannot connect to b at 172.17.0.1:7950", hidden: "a cannot connect to it at 172.17.0.1:7950"} {
+		if got := m.WhyNotCounted(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
