@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/errortext"
 )
 
 // heldKey is the key of a *Lock in its own context, for LockAgain.
@@ -31,7 +32,7 @@ func (s *Session) LockAgain(ctx context.Context, name string, opts ...LockOption
 	}
 	l, err := h.enter(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("lock %q again: %w", name, err)
+		return nil, fmt.Errorf("lock %s again: %w", errortext.Quote(name), err)
 	}
 	return l, nil
 }

@@ -5,6 +5,7 @@ import (
 	"unicode/utf8"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/errortext"
 	"github.com/raftlock/raftlock/internal/names"
 )
 
@@ -25,7 +26,7 @@ func checkName(name string) error {
 
 func checkText(parameter, text string) error {
 	if !utf8.ValidString(text) {
-		return invalid("%s must be valid UTF-8, got %q", parameter, text)
+		return invalid("%s must be valid UTF-8, got %s", parameter, errortext.Quote(text))
 	}
 	return nil
 }
@@ -34,7 +35,7 @@ func checkText(parameter, text string) error {
 func checkMetadataText(parameter string, metadata map[string]string) error {
 	for k, v := range metadata {
 		if !utf8.ValidString(k) || !utf8.ValidString(v) {
-			return invalid("%s must be valid UTF-8, got %q: %q", parameter, k, v)
+			return invalid("%s must be valid UTF-8, got %s: %s", parameter, errortext.Quote(k), errortext.Quote(v))
 		}
 	}
 	return nil

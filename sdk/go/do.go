@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"github.com/raftlock/raftlock/internal/errortext"
 )
 
 // Do waits for the lock as Client.Lock does, calls work, and releases the lock when work has returned or panicked.
@@ -43,10 +45,10 @@ func (c *Client) TryDo(ctx context.Context, name string, work func(ctx context.C
 
 func (c *Client) takeForWork(ctx context.Context, kind callKind, name string, work func(context.Context, *Lock) error, opts []LockOption) (*Lock, error) {
 	if work == nil {
-		return nil, fmt.Errorf("lock %q: %w", name, invalid("the work is nil"))
+		return nil, fmt.Errorf("lock %s: %w", errortext.Quote(name), invalid("the work is nil"))
 	}
 	if err := c.work.Closed(); err != nil {
-		return nil, fmt.Errorf("lock %q: %w", name, err)
+		return nil, fmt.Errorf("lock %s: %w", errortext.Quote(name), err)
 	}
 	defer c.work.WatchWait(name)()
 	return c.take(ctx, exclusiveLock, kind, name, opts)

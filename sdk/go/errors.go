@@ -184,7 +184,7 @@ func (e *Error) Error() string {
 		text += " (applied: unknown)"
 	}
 	if e.lock != "" {
-		text = fmt.Sprintf("lock %q: %s", e.lock, text)
+		text = fmt.Sprintf("lock %s: %s", errortext.Quote(e.lock), text)
 	}
 	return text
 }

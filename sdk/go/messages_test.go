@@ -88,6 +88,26 @@ func TestBadArgumentsOfAClient(t *testing.T) {
 	})
 }
 
+func TestAHugeNameIsNotRepeated(t *testing.T) {
+	c := newClient(t, WithSocket(fakeagent.Socket(t)))
+	ctx, huge := soon(t), "shop/"+strings.Repeat("n", 100_000)
+	for i, err := range []error{
+		errorOf(c.Lock(ctx, huge)), errorOf(c.LockAll(ctx, []string{"a", huge})), errorOf(c.Get(ctx, huge)),
+		errorOf(c.Acquire(ctx, PlainAcquire{Lock: huge, Owner: "me"})), errorOf(c.Renew(ctx, PlainRenew{Lock: huge, Token: 1})),
+		errorOf(c.Release(ctx, PlainRelease{Lock: huge, Token: 1})), errorOf(c.ForceRelease(ctx, huge, "")),
+		errorOf(c.AskReleaseWithin(ctx, huge, "", time.Second)), errorOf(c.List(ctx, Filter{Owner: huge + "\xff"})),
+		errorOf(watched(t, c, WatchFilter{After: huge}, 1)), errorOf(NewClient(WithSocket(huge))),
+	} {
+		if !errors.Is(err, ErrInvalid) || len(err.Error()) > 200 || !strings.Contains(err.Error(), `"shop/nnn`) {
+			t.Errorf("call %d: %.300v", i, err)
+		}
+	}
+	longest := huge[:512]
+	if err := errorOf(c.Renew(ctx, PlainRenew{Lock: longest})); !strings.Contains(err.Error(), `"`+longest+`":`) {
+		t.Errorf("a valid name is cut: %v", err)
+	}
+}
+
 func TestLossSaysWhy(t *testing.T) {
 	revoke := func(f *fake, l *Lock) {
 		f.With(func() {

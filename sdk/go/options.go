@@ -14,6 +14,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/raftlock/raftlock/internal/errortext"
 	"github.com/raftlock/raftlock/sdk/go/internal/logqueue"
 )
 
@@ -231,7 +232,7 @@ func (c config) apply(opts []Option) (config, error) {
 		return c, err
 	}
 	if c.dialer == nil && (c.socket == "" || len(c.socket) > socketPathMax) {
-		return c, invalid("the socket path must have 1 to %d bytes, got %q (%d bytes)", socketPathMax, c.socket, len(c.socket))
+		return c, invalid("the socket path must have 1 to %d bytes, got %s (%d bytes)", socketPathMax, errortext.Quote(c.socket), len(c.socket))
 	}
 	if c.rand == nil {
 		c.rand = rand.Reader

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	raftlockv1 "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/errortext"
 )
 
 // Locks are several locks that were taken together (Session.LockAll), sorted by name. A failed
@@ -45,7 +46,7 @@ func (s *Session) lockAll(ctx context.Context, names []string, opts []LockOption
 	for _, name := range names {
 		r := newLockRequest(&raftlockv1.Acquire{Lock: name}, opts)
 		if r.err != nil {
-			return nil, fmt.Errorf("lock %q: %w", name, r.err)
+			return nil, fmt.Errorf("lock %s: %w", errortext.Quote(name), r.err)
 		}
 		atMost = r.atMost
 	}

@@ -10,6 +10,7 @@ import (
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm"
+	"github.com/raftlock/raftlock/internal/errortext"
 )
 
 // Prefix is what a tenant's sidecar puts before the lock names of its applications. A name that
@@ -45,7 +46,7 @@ func (p Prefix) Short(name string) string {
 // names for two locks.
 func (p Prefix) Check(name string) (complaint string) {
 	if rest, absolute := strings.CutPrefix(name, "/"); absolute && p != "" && rest != "" && p.Short(rest) != name {
-		return fmt.Sprintf("lock: write %q instead of %q, because this sidecar adds the prefix %q", p.Short(rest), name, p)
+		return fmt.Sprintf("lock: write %s instead of %s, because this sidecar adds the prefix %s", errortext.Quote(p.Short(rest)), errortext.Quote(name), errortext.Quote(string(p)))
 	}
 	return ""
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/link/linkpb"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/errortext"
 	"github.com/raftlock/raftlock/internal/finding"
 )
 
@@ -74,7 +75,7 @@ func findVoter(members *linkpb.MembersAnswer, name string) (id string, err error
 	}
 	if id == "" {
 		slices.Sort(names)
-		return "", refused(api.Reason_REASON_NOT_FOUND, fmt.Sprintf("no voter is called %q; the voters are %s", name, strings.Join(names, ", ")))
+		return "", refused(api.Reason_REASON_NOT_FOUND, fmt.Sprintf("no voter is called %s; the voters are %s", errortext.Quote(name), strings.Join(names, ", ")))
 	}
 	return id, nil
 }

@@ -37,6 +37,24 @@ func TestWrongUseNamesTheWayOn(t *testing.T) {
 	}
 }
 
+func TestAHugeValueIsNotRepeated(t *testing.T) {
+	word, words := strings.Repeat("n", 100_000), strings.Repeat(`n "n `, 20_000)
+	for _, args := range [][]string{{word}, {"get", "--" + word}, {"acquire", "a", "--ttl=" + words}, {"get", words, words}} {
+		if code, _, errs := typed(args...); code != 64 || len(errs) > 400 || !strings.Contains(errs, "...") {
+			t.Errorf("%.50q: %d, %.500q", args, code, errs)
+		}
+	}
+}
+
+func TestASocketPathThatIsTooLongNamesTheLimit(t *testing.T) {
+	socket := "/" + strings.Repeat("x", 107)
+	for _, args := range [][]string{{"get", "a", "--timeout", "50ms", "--socket", socket}, {"admin", "init", "--admin-socket", socket}} {
+		if code, _, errs := typed(args...); code != 69 || !strings.Contains(errs, "108 bytes, but a socket path may have at most 10") || strings.Contains(errs, "running") {
+			t.Errorf("%q: %d, %q", args, code, errs)
+		}
+	}
+}
+
 func TestErrorsAreForPeople(t *testing.T) {
 	dial := &net.OpError{Op: "dial", Net: "unix", Addr: &net.UnixAddr{Name: "/s"}, Err: errors.New("connect: no such file")}
 	for err, want := range map[error]string{

@@ -53,7 +53,7 @@ type notLeadingError struct {
 }
 
 func (e *notLeadingError) Error() string {
-	text := fmt.Sprintf("election %q: this process does not lead", e.name)
+	text := fmt.Sprintf("election %s: this process does not lead", errortext.Quote(e.name))
 	if e.ended != nil {
 		text += fmt.Sprintf(" any more (%v)", e.ended)
 	}

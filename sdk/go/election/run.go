@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/raftlock/raftlock/internal/errortext"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 	"github.com/raftlock/raftlock/sdk/go/internal/failure"
 	"github.com/raftlock/raftlock/sdk/go/internal/managed"
@@ -38,7 +39,7 @@ const (
 // session. Two calls of Run compete like two processes.
 func (e *Election) Run(ctx context.Context, value string, work func(ctx context.Context, term *raftlock.Lock) error) error {
 	if work == nil {
-		return fmt.Errorf("election %q: %w: work is nil", e.name, raftlock.ErrInvalid)
+		return fmt.Errorf("election %s: %w: work is nil", errortext.Quote(e.name), raftlock.ErrInvalid)
 	}
 	r := &run{Election: e, group: e.group(), work: work}
 	defer r.group.Lines.Flush() // the program may exit next
@@ -71,7 +72,7 @@ type run struct {
 // campaignAndLead returns the error that ends Run, or nil.
 func (r *run) campaignAndLead(ctx context.Context, value string) error {
 	if err := r.group.Closed(); err != nil {
-		return fmt.Errorf("election %q: %w", r.name, err)
+		return fmt.Errorf("election %s: %w", errortext.Quote(r.name), err)
 	}
 	term, err := r.acquire(ctx, value)
 	switch {
