@@ -72,6 +72,24 @@ def backup():
 
 schedule.every().minute.at(":00").do(in_thread, backup)
 """
+# The store has 20 connections. Shop 0 outlasts the minimum time, and shop 1 fails.
+SHOPS = """
+import threading, time
+
+connections = threading.Semaphore(20)
+
+def list_shops():
+    return range(200)
+
+def write_report(shop, token):
+    assert connections.acquire(blocking=False)
+    time.sleep(12 if shop == 0 else 0.3)
+    connections.release()
+    with open("../journal", "a") as journal:
+        journal.write(f"{shop}\\n")
+    if shop == 1:
+        raise OSError("this shop is broken")
+"""
 CELERY = "-m celery --app service worker --beat --queues report --concurrency 1 --loglevel INFO"
 
 
@@ -195,6 +213,20 @@ def apscheduler_has_busy_threads(site: Site) -> None:
     for host in "ab":
         site.start(host, service)
     assert_once_per_period(site.await_runs(2), 20)
+
+
+def apscheduler_has_many_tenants(site: Site) -> None:
+    site.application = SHOPS
+    job = (r"(?s)@raftlock.*?\n\n\n", recipe("test_many_tenants") + "\n\n")
+    service = recipe("test_apscheduler", job, (r"\*/20", str(int(time.time() + 20) % 60)))
+    hosts = [site.start(host, service) for host in "ab"]
+    site.await_runs(200)
+    for host in hosts:
+        host.terminate()
+    assert [host.wait(120) for host in hosts] == [0, 0]
+    assert sorted(site.await_runs(200)) == list(range(200))
+    logs = "".join(log.read_text() for log in site.directory.glob("*/log"))
+    assert logs.count("OSError: this shop is broken") == 1
 
 
 def schedule_has_a_slow_job(site: Site) -> None:
@@ -348,7 +380,12 @@ def side_by_side(
 
 @pytest.fixture(scope="module")
 def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[Scenario, Future[None]]]:
-    scenarios = [*SCENARIOS, huey_starts_at_different_times, schedule_has_a_slow_job]
+    scenarios = [
+        *SCENARIOS,
+        huey_starts_at_different_times,
+        schedule_has_a_slow_job,
+        apscheduler_has_many_tenants,
+    ]
     with side_by_side(scenarios, tmp_path_factory) as futures:
         yield futures
 
@@ -356,6 +393,10 @@ def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[Scenario,
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_adapted(running: dict[Scenario, Future[None]], scenario: Scenario) -> None:
     running[scenario].result()
+
+
+def test_many_tenants(running: dict[Scenario, Future[None]]) -> None:
+    running[apscheduler_has_many_tenants].result()
 
 
 def test_huey(running: dict[Scenario, Future[None]]) -> None:

@@ -78,10 +78,11 @@ def test_other_jobs_need_none(scheduled: Job, job: Job, args: list[object]) -> N
 
 
 @pytest.mark.parametrize("job", [sync, sync_async])
-def test_both_cures_of_the_error_work(scheduled: Job, job: Job) -> None:
-    with pytest.raises(TypeError) as err:
+def test_the_cures_of_the_error_work(scheduled: Job, job: Job) -> None:
+    with pytest.raises(TypeError, match="the same on every host") as err:
         scheduled(f"{{{uuid.uuid4()}}}")(job)
-    for_all, for_each = (scheduled(eval(cure))(job) for cure in re.findall("`(.*?)`", str(err.value)))
+    [for_all] = (scheduled(eval(cure))(job) for cure in re.findall("`(.*?)`", str(err.value)))
+    for_each = scheduled(lambda shop: f"{job.__name__}/{shop}")(job)
 
     def run(once: Job) -> list[str]:
         results = [once("north"), once(shop="south"), once("south")]
@@ -89,6 +90,21 @@ def test_both_cures_of_the_error_work(scheduled: Job, job: Job) -> None:
 
     assert run(for_all) == ["north", raftlock.SKIPPED, raftlock.SKIPPED]
     assert run(for_each) == ["north", "south", raftlock.SKIPPED]
+
+
+@pytest.mark.parametrize(
+    "thing", [Shops(), [Shops()], Shops().one, sync, iter([]), "<connection object at 0x7F05786967B0; dsn>"]
+)
+def test_a_name_with_an_address_is_refused(scheduled: Job, thing: object) -> None:
+    with pytest.raises(raftlock.InvalidError, match="an object's address"):
+        scheduled(lambda it: f"sync/{it}/north")(pytest.fail)(thing)
+    with pytest.raises(raftlock.InvalidError, match="an object's address"):
+        scheduled(f"sync/{thing}")(dict)
+
+
+@pytest.mark.parametrize("name", ["block at 0x7f05786967b0", f"<Wallet at 0x{'ab' * 20}>", "<Shop: north>"])
+def test_other_names_are_no_addresses(scheduled: Job, name: str) -> None:
+    assert scheduled(lambda shop: shop)(sync)(name) == name
 
 
 @pytest.mark.parametrize("name", [None, "", 7])
