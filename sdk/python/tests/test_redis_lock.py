@@ -470,7 +470,8 @@ def test_a_timeout_that_is_set_later_changes_nothing(client):
 
 def test_time_can_always_be_added(client, monkeypatch):
     with Lock(client, "redis/added", timeout=60) as lock:
-        monkeypatch.setattr(_redis_base, "_left", lambda _: 5)
+        later = _redis_base.boottime() + 55 * SECOND
+        monkeypatch.setattr(_redis_base, "boottime", lambda: later)
         assert lock.extend(10)
         assert lock.extend(60, replace_ttl=True)
         assert client.get(lock.name).ttl == 60
