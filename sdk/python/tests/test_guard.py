@@ -110,6 +110,86 @@ def test_a_task_that_writes_in_a_loop_lets_another_in(guard):
     assert (type(busy), other) == (raftlock.StaleTokenError, None)
 
 
+def write_in_thread(guard, token, written):
+    with contextlib.suppress(raftlock.StaleTokenError), guard.writing("a", token):
+        written.append(token)
+
+
+def write_in_task(guard, token, written):
+    async def write():
+        with contextlib.suppress(raftlock.StaleTokenError):
+            async with guard.writing("a", token):
+                written.append(token)
+
+    asyncio.run(write())
+
+
+@pytest.mark.parametrize("write", [write_in_thread, write_in_task])
+def test_a_stale_holder_cannot_keep_a_higher_token_out(guard, write):
+    written = []
+    threads = [threading.Thread(target=write, args=(guard, token, written)) for token in (7, 7, 8, 7)]
+    with guard.writing("a", 7):
+        for thread in threads:
+            thread.start()
+        eventually(lambda: guard._state.turns.lines["a"].tokens.total() == 5)
+    write_in_thread(guard, 7, written)
+    for thread in threads:
+        thread.join()
+    assert written == [8]
+    assert not any(line.tokens for line in guard._state.turns.lines.values())
+
+
+def test_tokens_that_wait_in_their_order_all_write(guard):
+    async def write(token):
+        async with guard.writing("a", token):
+            await asyncio.sleep(0)
+
+    async def main():
+        await asyncio.gather(*map(write, [1, 2, 3, 4, 4]))
+
+    asyncio.run(main())
+    assert guard.highest("a") == 4
+
+
+def test_a_higher_token_that_gives_up_refuses_nobody(guard):
+    async def write(token):
+        async with guard.writing("a", token):
+            pass
+
+    async def main():
+        async with guard.writing("a", 7):
+            higher, same = asyncio.create_task(write(8)), asyncio.create_task(write(7))
+            await asyncio.sleep(0)
+            higher.cancel()
+            await asyncio.wait([higher])
+        await same
+
+    asyncio.run(main())
+    assert guard.highest("a") == 7
+
+
+STUBBORN_GREENLET = """
+from gevent import monkey; monkey.patch_all()
+import contextlib, gevent, raftlock
+
+guard, written = raftlock.Guard(":memory:"), []
+
+def write(token):
+    while 8 not in written:
+        with contextlib.suppress(raftlock.StaleTokenError), guard.writing("a", token):
+            written.append(token)
+            gevent.sleep(0)
+
+gevent.joinall([gevent.spawn(write, 7), gevent.spawn(write, 8)], raise_error=True)
+print(written)
+"""
+
+
+def test_a_stale_greenlet_that_ignores_its_errors_lets_a_higher_token_in():
+    pytest.importorskip("gevent")
+    assert outputs(script(STUBBORN_GREENLET)) == ("[7, 8]\n", "")
+
+
 def test_a_thread_of_a_pool_waits_for_a_block_that_it_has_begun_for_other_work(guard):
     block = guard.writing("a", 1)
     contextvars.copy_context().run(block.__enter__)
@@ -210,6 +290,34 @@ def test_a_checked_write_is_stored_in_every_mode_of_the_connection(tmp_path: Pat
             db.execute("COMMIT")
     with contextlib.closing(sqlite3.connect(path)) as db:
         assert db.execute("SELECT * FROM reports").fetchall() == [("new",)]
+
+
+@pytest.mark.parametrize("journal", ["delete", "wal"])
+@pytest.mark.parametrize("options", [{}, {"autocommit": False}])
+def test_a_check_in_a_transaction_waits_for_other_writers(
+    tmp_path: Path, journal: str, options: dict
+) -> None:
+    with contextlib.closing(sqlite3.connect(tmp_path / "app.db", check_same_thread=False)) as other:
+        other.execute(f"PRAGMA journal_mode = {journal}")
+        with contextlib.closing(sqlite3.connect(tmp_path / "app.db", timeout=30, **options)) as db:
+            for token in 7, 8:  # without the table, and with it
+                raftlock.Guard.check_within(other, "reports", token)
+                commit = threading.Timer(0.05, other.commit)
+                commit.start()
+                try:
+                    with db:
+                        raftlock.Guard.check_within(db, "reports", token)
+                finally:
+                    commit.join()
+            assert db.execute("SELECT token FROM raftlock_tokens").fetchall() == [(8,)]
+
+
+def test_the_tokens_of_an_attached_database_are_left_alone(tmp_path: Path) -> None:
+    raftlock.Guard(tmp_path / "archive.db").close()
+    with contextlib.closing(sqlite3.connect(tmp_path / "app.db")) as db:
+        db.execute("ATTACH ? AS archive", [str(tmp_path / "archive.db")])
+        raftlock.Guard.check_within(db, "reports", 8)
+        assert db.execute("SELECT token FROM main.raftlock_tokens").fetchall() == [(8,)]
 
 
 def test_check_and_write_are_one_step(tmp_path):
