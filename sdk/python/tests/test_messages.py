@@ -37,6 +37,17 @@ def test_a_timeout_says_which_thread_holds_the_lock(client):
 
 
 @pytest.mark.usefixtures("patient")
+def test_a_timeout_in_a_coroutine_advises_only_the_async_client(client):
+    async def main():
+        with client.lock("said/loop", timeout=30), pytest.raises(raftlock.WaitTimeout) as err:
+            client.lock("said/loop", timeout=0)
+        return str(err.value)
+
+    said = asyncio.run(main())
+    assert ("use AsyncClient" in said, "reentrant" in said) == (True, False)
+
+
+@pytest.mark.usefixtures("patient")
 def test_a_timeout_says_that_another_task_holds_the_lock(agent):
     async def main():
         async with raftlock.AsyncClient(agent.socket) as aio, aio.lock("said/task", timeout=30):

@@ -1,5 +1,6 @@
 """A call that waits for a lock of its own process says so."""
 
+import asyncio
 import threading
 import weakref
 
@@ -27,6 +28,16 @@ def test_a_wait_for_its_own_hold_is_logged(caplog):
         assert "without releasing it" in said
         assert "reentrant=True" in said
         assert warnings_of(c, caplog, "mine", 60) == []
+
+
+def test_in_a_coroutine_the_only_advice_is_the_async_client(caplog):
+    async def main():
+        with story() as c, c.lock("a"):
+            return warnings_of(c, caplog, "a", 2)
+
+    [said] = asyncio.run(main())
+    assert said.endswith("use AsyncClient")
+    assert "reentrant" not in said
 
 
 def test_a_long_wait_for_another_thread_is_logged(caplog):
