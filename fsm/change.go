@@ -128,14 +128,16 @@ func (s *State) enqueue(sess *session, req *request) {
 	s.setLock(l)
 	sess.waits++
 	s.putRequest(req)
+	s.waitChanged(sess, req, false)
 }
 
-func (s *State) dequeue(sess *session, wait *request) {
+func (s *State) dequeue(sess *session, wait *request) *WaitChange {
 	s.queue.Delete(wait)
 	l := s.lock(wait.lock)
 	l.waiters--
 	s.setLock(l)
 	sess.waits--
+	return s.waitChanged(sess, wait, true)
 }
 
 // grant gives a lock to an acquire that is new, or that was just taken out of the queue. p must
@@ -186,7 +188,7 @@ func (s *State) endRequest(sess *session, req *request, why command.Gone, reason
 // call passOn to grant the lock to waiters.
 func (s *State) end(sess *session, req *request, why command.Gone, reason command.EndReason) {
 	if req.state == stateWaiting {
-		s.dequeue(sess, req)
+		s.dequeue(sess, req).Gone = why
 	} else {
 		s.endHold(sess, req, mustKeep(sess, req, why)).Gone = why
 	}
@@ -255,7 +257,7 @@ func (s *State) passOn(name string) {
 		if sess.plain != nil {
 			wait = s.plainMergeWaits(sess, wait)
 		}
-		s.dequeue(sess, wait)
+		s.dequeue(sess, wait).Granted = true
 		hold := s.grant(sess, wait, p)
 		s.emit(sess.eventAbout(EventGranted, hold))
 		s.emitTimed(sess, hold)

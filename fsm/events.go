@@ -85,4 +85,6 @@ type Outcome struct {
 	Events  [][]Event
 	// Changes lists the lock changes of all commands, in order.
 	Changes []Change
+	// Waits does the same for the queues.
+	Waits []WaitChange
 }

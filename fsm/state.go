@@ -38,8 +38,9 @@ type State struct {
 	// view, so it must be copied before it is changed.
 	epoch  uint64
 	events []Event
-	// changes collects the lock changes of the entry being applied.
+	// changes and waits collect those of the entry being applied.
 	changes []Change
+	waits   []WaitChange
 }
 
 // New returns the state before the first entry.
@@ -78,8 +79,8 @@ func (s *State) Apply(index, term uint64, data []byte) Outcome {
 		out.Results[i] = s.carryOut(term, c)
 		out.Events[i] = s.events
 	}
-	out.Changes = s.changes
-	s.events, s.changes = nil, nil
+	out.Changes, out.Waits = s.changes, s.waits
+	s.events, s.changes, s.waits = nil, nil, nil
 	s.rehash()
 	return out
 }
