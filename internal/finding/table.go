@@ -106,7 +106,7 @@ var (
 	NoClusterReturning    = NoCluster.or("returning to its cluster", "")
 	NoClusterStandby      = NoCluster.or("waiting up to {seconds} s for the standby {agents}, which may have been recovered while this only voter was away",
 		"if that host is gone for good, run raftlock admin remove with its name after this wait")
-	NoClusterForTenant    = NoCluster.or("looking for the leader", "")
+	NoClusterForTenant = NoCluster.or("looking for the leader", "")
 	// These are only given to Because. Without the first, the operator might start more new agents or change --initial, and
 	// get a second cluster.
 	FindsNobody     = NoCluster.or("sees no other agent, so it cannot tell whether the cluster exists already", "")

@@ -51,7 +51,7 @@ func TestAnOutageCountsAsWaitIfTheLockIsStillTakenAfterIt(t *testing.T) {
 			}
 		}
 		timeline.End(measure.Granted, now, func() Subject { return Subject{Lock: "x"} })
-		if want := c.want + " position=3 mode=permit\n"; !strings.HasSuffix(out.String(), want) {
+		if want := c.want + " unknown_for=" + now.String() + " position=3 mode=permit\n"; !strings.HasSuffix(out.String(), want) {
 			t.Errorf("%s: got %swant %s", c.name, &out, want)
 		}
 	}

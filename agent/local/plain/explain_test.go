@@ -15,7 +15,7 @@ import (
 
 func TestTheLogExplainsAPlainLock(t *testing.T) {
 	for want, story := range map[string]func(*cluster){
-		"outcome=granted took=2s cause=wait wait=2s position=3 mode=exclusive owner=": func(s *cluster) {
+		"outcome=granted took=2s cause=wait wait=2s unknown_for=2s position=3 mode=exclusive owner=": func(s *cluster) {
 			a := s.plainlyFor(s.t.Context(), 9*time.Second, "r")
 			s.applied(s.proposal(), &command.Result{Standings: []*command.Standing{{State: command.Standing_STATE_WAITING, Position: 3}}})
 			s.pass(2 * time.Second)

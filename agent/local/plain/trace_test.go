@@ -46,6 +46,7 @@ func TestPlainAcquireIsOneTree(t *testing.T) {
 				a := s.plainlyFor(ctx, 9*time.Second, "r")
 				s.down(&link.Down{Frame: &linkpb.Down_Proposed{Proposed: &linkpb.Proposed{
 					Id: s.proposal().Id, Outcome: linkpb.Proposed_OUTCOME_APPLIED, Result: plainWaits, Holder: &linkpb.Trace{Traceparent: holder},
+					HeldBy: &command.Holder{Session: []byte{1}},
 				}}})
 				c.then(s, hangUp)
 				<-a.done

@@ -63,13 +63,20 @@ func TestASlowAcquireNamesItsCause(t *testing.T) {
 		name, span, want string
 		story            func(s *side, a *app, ask func())
 	}{
-		{"a holder", "wait", "INFO" + line + "token=7 outcome=granted took=3s cause=wait wait=3s holder=uid:2@b holder_token=6 holder_pid=42 holder_command=backup holder_mode=exclusive position=1 mode=exclusive user=uid:1", func(s *side, a *app, ask func()) {
+		{"a holder", "wait", "INFO" + line + "token=7 outcome=granted took=3s cause=wait wait=3s holder=uid:2@b holder_token=6 holder_pid=42 holder_command=backup holder_mode=exclusive unknown_for=3s position=1 mode=exclusive user=uid:1", func(s *side, a *app, ask func()) {
 			ask()
 			s.answer(s.proposal(), &linkpb.Proposed{Result: waiting(seq, "x"), HeldBy: &command.Holder{Session: make([]byte, 16), Owner: "uid:2@b", Token: 6}, HolderPid: 42, HolderCommand: "backup"})
 			s.live(3, a, true)
 			s.grants(a, seq, "x", 7)
 		}},
-		{"readers that outlast an outage", "no leader", "INFO" + line + "token=7 outcome=granted took=4s cause=wait wait=4s outage_in_wait=3s holder=o holder_token=6 holder_mode=shared position=2 mode=exclusive", func(s *side, a *app, ask func()) {
+		{"a later holder", "wait", "wait=3s holder=o holder_token=6 holder_mode=exclusive holder_for=2s holder_ended=lost holders=2 position=1", func(s *side, a *app, ask func()) {
+			ask()
+			s.appliedBehind(s.proposal(), waiting(seq, "x"))
+			s.live(3, a, true)
+			account := &linkpb.Account{Holder: &command.Holder{Owner: "o", Token: 6}, HeldNanos: 2e9, Ended: "lost", Holders: 2, SeenNanos: 3e9}
+			s.notice(a, &linkpb.Notice{Notice: &linkpb.Notice_Standing{Standing: heldStanding(seq, "x", 7)}, Account: account})
+		}},
+		{"readers that outlast an outage", "no leader", "INFO" + line + "token=7 outcome=granted took=4s cause=wait wait=4s outage_in_wait=3s holder=o holder_token=6 holder_mode=shared unknown_for=4s position=2 mode=exclusive", func(s *side, a *app, ask func()) {
 			ask()
 			second := waiting(seq, "x")
 			second.Standings[0].Position = 2
