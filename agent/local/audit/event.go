@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -57,6 +58,8 @@ type Caller struct {
 	// itself can change.
 	PID     int32  `json:"pid,omitempty"`
 	Command string `json:"command,omitempty"`
+	// Program is the name that reads show for the process's lock, or "". Only the agent's log has it, in place of Command.
+	Program string `json:"-"`
 }
 
 // LogAttrs returns what is known of the caller, as attributes for the agent's log.
@@ -67,8 +70,8 @@ func (c Caller) LogAttrs() (attrs []any) {
 	if c.PID != 0 {
 		attrs = append(attrs, "pid", c.PID)
 	}
-	if c.Command != "" {
-		attrs = append(attrs, "command", c.Command)
+	if name := cmp.Or(c.Program, c.Command); name != "" {
+		attrs = append(attrs, "command", name)
 	}
 	return attrs
 }
