@@ -8,10 +8,11 @@ import subprocess
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 import pytest
 import redis
-from conftest import ROOT, SEEDS, eventually
+from conftest import ROOT, SEEDS, Agent, eventually, outputs, script
 
 import raftlock
 from raftlock import _redis_base
@@ -78,6 +79,29 @@ def test_an_uneven_heartbeat_does_not_grow(client: raftlock.Client, monkeypatch:
         assert client.get(lock.name).ttl == pytest.approx(319)
 
 
+def test_an_uneven_heartbeat_by_token_does_not_grow(
+    client: raftlock.Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    now = _redis_base.boottime()
+    monkeypatch.setattr(_redis_base, "boottime", lambda: now)
+    lock, heart = (Lock(client, "redis/heart", timeout=300) for _ in range(2))
+    with lock:
+        heart.local.token = bytes(lock.local.token)
+        heart.reacquire()
+        for pause in [1, 39] * 10:
+            now += pause * SECOND
+            heart.extend(20)
+        assert client.get(lock.name).ttl == pytest.approx(319, abs=0.001)
+
+
+@pytest.mark.parametrize("refusal", [raftlock.RateLimitedError, raftlock.QueueFullError])
+def test_a_flood_does_not_stop_an_extension(client: raftlock.Client, refusal: type[Exception]) -> None:
+    with Lock(client, "redis/flood", timeout=1000) as lock:
+        with mock.patch.object(client, "get", side_effect=refusal):
+            assert lock.extend(1000)
+        assert 1900 < client.get(lock.name).ttl <= 2000
+
+
 def test_the_leaders_margin_is_not_added(client: raftlock.Client) -> None:
     began = time.monotonic()
     assert Lock(client, "redis/margin", timeout=60).acquire(token="job")
@@ -89,15 +113,40 @@ def test_the_leaders_margin_is_not_added(client: raftlock.Client) -> None:
     lock.release()
 
 
-def test_a_renewal_by_token_is_added_to(client: raftlock.Client) -> None:
-    """The other object asks for less than the cluster's TTL, but for more than the taker has left."""
+@pytest.mark.parametrize("taker_first", [True, False])
+@pytest.mark.parametrize("seconds", [900, 1000, 1100])
+def test_anothers_renewal_is_added_to(client: raftlock.Client, taker_first: bool, seconds: int) -> None:
+    """The second object asks for no more than the cluster's TTL, but for more than the first has left."""
     lock, other = (Lock(client, "redis/both", timeout=1000) for _ in range(2))
+    first, second = (lock, other) if taker_first else (other, lock)
     with lock:
         other.local.token = bytes(lock.local.token)
-        lock.extend(100, replace_ttl=True)
-        other.extend(900, replace_ttl=True)
-        lock.extend(500)
-        assert client.get(lock.name).ttl >= 1400
+        began = time.monotonic()
+        first.extend(seconds, replace_ttl=True)
+        first.extend(100, replace_ttl=True)
+        second.extend(seconds, replace_ttl=True)
+        first.extend(500)
+        assert client.get(lock.name).ttl >= seconds + 500 - (time.monotonic() - began)
+
+
+FORKED_HEARTBEAT = """
+import os, sys, raftlock
+from raftlock.redis_lock import Lock
+
+with raftlock.Client(sys.argv[1]) as client, Lock(client, "redis/forked", timeout=1000) as lock:
+    lock.extend(100, replace_ttl=True)
+    if os.fork() == 0:
+        lock.client = raftlock.Client(sys.argv[1])
+        lock.reacquire()
+        os._exit(0)
+    os.wait()
+    lock.extend(500)
+    print(client.get(lock.name).ttl > 1400)
+"""
+
+
+def test_a_forked_childs_renewal_is_added_to(agent: Agent) -> None:
+    assert outputs(script(FORKED_HEARTBEAT, agent.socket)) == ("True\n", "")
 
 
 def test_24_hours_can_be_renewed_by_token(client: raftlock.Client) -> None:
