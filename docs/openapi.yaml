@@ -541,6 +541,8 @@ components:
         session: *session
         shared: {type: boolean}
         permit: *permit
+        pid: {type: integer, description: As for a holder. Absent if unknown.}
+        command: {$ref: "#/components/schemas/Command"}
         reason: {type: string, description: "Why a hold has ended: a reason from [the list of errors](errors.md)."}
 
     Cluster:

@@ -78,8 +78,8 @@ var values = []struct {
 	{regexp.MustCompile(`[\w.:@/+-]*\d([\w.:@/+-]*\w)?`), "#"}, // numbers, times, ids, and the names of hosts
 	{regexp.MustCompile(`\b(ID|TIME|N)\b`), "#"},               // the same in a recorded status
 	{regexp.MustCompile(`# (B|KiB|MiB)\b`), "#"},
-	{regexp.MustCompile(`(^|[ ='"\n])[a-z]+(/[a-z]+)+([ '":\n]|$)`), "$1#$3"}, // the names of locks
-	{regexp.MustCompile(`(command=|command: |pid # \()[\w#.-]+`), "$1#"},      // the names of programs
+	{regexp.MustCompile(`(^|[ ='"\n])[a-z]+(/[a-z]+)+([ '":\n]|$)`), "$1#$3"},                                   // the names of locks
+	{regexp.MustCompile(`(command=|command: |pid # \(|(?:RELEASED|SESSION_ENDED|still held) )[\w#.-]+`), "$1#"}, // the names of programs
 }
 
 // formOf returns the fixed words and fields of some output.

@@ -27,6 +27,8 @@ type change struct {
 	Shared  bool   `json:"shared,omitempty"`
 	Permit  *int   `json:"permit,omitempty"`
 	Reason  string `json:"reason,omitempty"`
+	PID     int32  `json:"pid,omitempty"`
+	Command string `json:"command,omitempty"`
 }
 
 // events sends the changes of locks as server-sent events, until the caller disconnects. A browser
@@ -173,7 +175,7 @@ func changeOf(c *api.Change) change {
 	out := change{
 		What: strings.ToLower(strings.TrimPrefix(c.GetWhat().String(), "WHAT_")), Key: c.GetLock(), Owner: h.GetOwner(), Version: h.GetToken(),
 		Agent: h.GetAgent(), Session: hex.EncodeToString(h.GetSession()), Shared: c.GetMode() == api.Mode_MODE_SHARED,
-		Permit: permitOf(c.GetMode(), h.GetPermit()),
+		Permit: permitOf(c.GetMode(), h.GetPermit()), PID: h.GetPid(), Command: h.GetCommand(),
 	}
 	if c.GetReason() != api.Reason_REASON_UNSPECIFIED {
 		out.Reason = strings.TrimPrefix(c.GetReason().String(), "REASON_")

@@ -69,6 +69,43 @@ func TestTenantSeesOnlyItsPrograms(t *testing.T) {
 	})
 }
 
+func TestTenantWatchesOnlyItsPrograms(t *testing.T) {
+	withTenants(t, func(t *testing.T, v *voter) {
+		v.apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: command.VersionProgram}}})
+		shop, bank, host := v.connect(tenant("shop"), "a"), v.connect(tenant("bank"), "a"), v.host("h")
+		begin := &linkpb.Position{Index: v.node.AppliedIndex()}
+		for name, holder := range map[string]*sidecar{"bank": bank, "host": host} {
+			opening := holder.opening(idOf(name))
+			opening.GetOpen().Process = &command.Process{Id: 1, Pid: 42, StartTicks: 1, BootId: "b"}
+			s := &session{id: idOf(name), attachment: holder.ok(opening).Attachment, seq: 1}
+			holder.named(s.acquire("both/"+name+"/session"), "ledger")
+			plain := holder.plain("both/" + name + "/plain")
+			command.PlainAcquireOf(plain).Metadata = []*command.Pair{{Key: "command", Value: "ledger"}}
+			holder.ok(plain)
+		}
+		for reader, own := range map[*sidecar]string{host: "both/", bank: "both/bank/", shop: "shop/"} {
+			live := reader.ask(watchAfter(begin)).Changes
+			past := reader.ask(&linkpb.Query{Query: &linkpb.Query_Watch{Watch: &linkpb.WatchLocks{UpTo: live.Position}}}).Changes
+			if len(live.Changes) != 4 || len(past.Changes) != 4 {
+				t.Fatalf("%s is told %v and %v", reader.hello.Agent, live, past)
+			}
+			for _, c := range append(live.Changes, past.Changes...) {
+				want := " 0"
+				switch {
+				case !strings.HasPrefix(c.Lock, own):
+				case strings.HasSuffix(c.Lock, "plain"):
+					want = "ledger 0"
+				default:
+					want = "ledger 42"
+				}
+				if got := fmt.Sprint(c.Command, " ", c.Pid); got != want {
+					t.Errorf("%s is told %v, want %q", reader.hello.Agent, c, want)
+				}
+			}
+		}
+	})
+}
+
 func TestTenantNamesOnlyItsSessions(t *testing.T) {
 	withTenants(t, func(t *testing.T, v *voter) {
 		v.apply(&command.Command{Kind: &command.Command_SetVersion{SetVersion: &command.SetVersion{Version: command.VersionProgram}}})

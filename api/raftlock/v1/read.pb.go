@@ -879,15 +879,14 @@ type Holder struct {
 	// If held_nanos is 0: how long the lock has been held with this token at least. The time before the
 	// last election is not counted. 0 in stale reads.
 	HeldAtLeastNanos uint64 `protobuf:"varint,12,opt,name=held_at_least_nanos,json=heldAtLeastNanos,proto3" json:"held_at_least_nanos,omitempty"`
-	// The holder's process id, as its agent sees it. Set in LockInfo.holder, and in held_by if the
-	// request's field people is true. 0: the lock has no session, the agent does not see the process,
-	// or it is not of the tenant that asks.
+	// The holder's process id, as its agent sees it. 0: the lock has no session, the agent does not see
+	// the process, or it is not of the tenant that asks.
 	Pid int32 `protobuf:"varint,13,opt,name=pid,proto3" json:"pid,omitempty"`
 	// How many permits this holder has asked for. Set only in LockInfo. 0: the lock has no permits, or the holder
 	// is not of the tenant that asks.
 	Permits uint32 `protobuf:"varint,14,opt,name=permits,proto3" json:"permits,omitempty"`
 	// The program: the first 64 bytes of the value of "command" in the request's metadata, which
-	// raftlock run and raftlock hold set, or else the session's program_name. Set only in LockInfo.
+	// raftlock run and raftlock hold set, or else the session's program_name.
 	// Empty if there is neither, or if the holder is not of the tenant that asks.
 	Command       string `protobuf:"bytes,15,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -61,7 +61,8 @@ func TestHistoryPairsChanges(t *testing.T) {
 		var out strings.Builder
 		h := history{Since: time.Unix(0, 0), Holds: holdsOf(changesOf(c.past), changesOf(c.current))}
 		err := h.print(&out, time.Unix(9, 0).UTC())
-		rows := regexp.MustCompile(`(?m)^NAME.*\n|^a |n1|00:00:0|\n\nThe history reaches back to 1970-01-01 00:00:00 UTC \(9s ago\).*\n`).ReplaceAllString(out.String(), "")
+		withoutCommands := regexp.MustCompile(`(?m) +-$`).ReplaceAllString(out.String(), "")
+		rows := regexp.MustCompile(`(?m)^NAME.*\n|^a |n1|00:00:0|\n\nThe history reaches back to 1970-01-01 00:00:00 UTC \(9s ago\).*\n`).ReplaceAllString(withoutCommands, "")
 		if got := strings.Join(strings.Fields(strings.ReplaceAll(rows, "\n", ";")), " "); err != nil || got != c.want {
 			t.Errorf("%s: %q, want %q (%v)", c.name, got, c.want, err)
 		}

@@ -257,11 +257,11 @@ func TestWatch(t *testing.T) {
 	a.SetChanges(watched()...)
 	p := start(t, socket, "watch", "a/", "--pattern", "*x", "--after", "41-7")
 	for _, want := range []string{
-		"a: held by ann on n1, token 7",
-		"a: ann on n1 was asked to give it up",
-		"a: no longer held by ann on n1, token 7 (RELEASED)",
-		"a: held by ann on n1, token 7, permit 2",
-		"a: held by ann on n1, token 7, shared",
+		"a: held by \"ann\" on \"n1\", token 7",
+		"a: \"ann\" on \"n1\" was asked to give it up",
+		"a: no longer held by \"ann\" on \"n1\", token 7 (RELEASED)",
+		"a: held by \"ann\" on \"n1\", token 7, permit 2",
+		"a: held by \"ann\" on \"n1\", token 7, shared",
 		"some changes were missed; what is held now:",
 	} {
 		p.printsLine(want)
