@@ -109,6 +109,29 @@ func TestStorySoleVoterRetiresItsStandby(t *testing.T) {
 	}, func(cfg *ClusterConfig) { cfg.Voters, cfg.Candidates, cfg.Old = 1, 1, 5 })
 }
 
+// A sole voter's drain waits for a standby that may be restarting, and ends if that stays down. It does not make the
+// voter forget the standby.
+func TestStorySoleVoterIsDrainedWithoutItsStandby(t *testing.T) {
+	story(t, func(c *Cluster) {
+		c.Wait(time.Minute, "standby", func() bool { _, standbys := c.roles(); return len(standbys) == 1 })
+		voter := c.Voters[0]
+		c.Checks.blind()
+		c.Candidates[0].Host.PowerOff()
+		time.Sleep(30 * time.Second)
+		if r := c.drain(voter); r.Ready {
+			c.Fatal("the drain does not wait for the standby: %v", r)
+		}
+		time.Sleep(40 * time.Second)
+		if r := c.drain(voter); !r.Ready {
+			c.Fatal("the drain does not end: %v", r)
+		}
+		if _, standbys := c.roles(); len(standbys) != 1 {
+			c.Fatal("the standbys are %v, want the one that is down", standbys)
+		}
+		voter.Agent().Sessions().CancelDrain()
+	}, func(cfg *ClusterConfig) { cfg.Voters, cfg.Candidates, cfg.Forwarders = 1, 1, 0 })
+}
+
 // The wait costs nothing while the standbys answer, and 15 s if one is down.
 func TestStorySoleVoterStartsWithoutItsStandby(t *testing.T) {
 	soleVoterStory(t, func(c *Cluster, voter *Member) {

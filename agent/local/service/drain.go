@@ -308,7 +308,7 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 	case !self.Stays:
 		out.Outlook = slices.Concat(m.Outlook, shrink)
 		return false, turn // the leader is still replacing this voter
-	case voters == 1 && len(m.Servers)+len(m.Others) == 1:
+	case voters == 1 && len(m.Others) == 0 && !slices.ContainsFunc(m.Servers, isRunningStandby):
 		out.Outlook = []string{finding.DrainOnlyAgent.Text}
 		return true, turn
 	case others < majority:
@@ -320,6 +320,8 @@ func (d *Admin) describeRole(ctx context.Context, out *api.DrainResponse) (free 
 		return !out.Leads || since > handOverTimeout, turn
 	}
 }
+
+func isRunningStandby(s *linkpb.RaftServer) bool { return !s.Voter && (!s.Silent || !s.Unlinked) }
 
 // noticeTimeout bounds each wait of a drain for the leader, which reviews the members once a second.
 const noticeTimeout = 2 * time.Second

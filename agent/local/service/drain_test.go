@@ -35,6 +35,11 @@ func TestDrainEndsWhenTheClusterCanDoWithoutTheAgent(t *testing.T) {
 		m.Servers = append(m.Servers, third)
 		return m
 	}
+	withStandby := func(standby *linkpb.RaftServer) *linkpb.MembersAnswer {
+		m := voters(1)
+		m.Servers = append(m.Servers, standby)
+		return m
+	}
 	drained := func(at time.Duration) *linkpb.MembersAnswer { // the third voter is being drained too
 		m := voters(3)
 		m.Servers[2].Name, m.Servers[2].Leaving, m.Servers[2].LeavingSinceNanos = "3", true, int64(at)
@@ -60,6 +65,7 @@ func TestDrainEndsWhenTheClusterCanDoWithoutTheAgent(t *testing.T) {
 		{"another one was drained before", "2", drained(-time.Hour), false, "3 is being drained too"},
 		{"another one is drained after this one", "2", drained(time.Hour), true, "2 of 3 voters are left"},
 		{"it is alone", "1", voters(1), true, "the only agent"},
+		{"its standby is down", "1", withStandby(&linkpb.RaftServer{Silent: true, Unlinked: true}), true, "the only agent"},
 		{"no leader", "", voters(3), false, "no leader is reachable"},
 		{"a leader that does not answer", "2", &linkpb.MembersAnswer{Servers: voters(3).Servers}, false, "does not answer"},
 	} {
