@@ -46,6 +46,13 @@ func TestAHugeValueIsNotRepeated(t *testing.T) {
 	}
 }
 
+func TestALongPathIsNamedInFull(t *testing.T) {
+	path := strings.Repeat("/directory", 100) + "/backup"
+	if _, _, errs := typed("snapshot", "inspect", path); !strings.Contains(errs, path+": ") {
+		t.Errorf("got %q, want the whole path", errs)
+	}
+}
+
 func TestASocketPathThatIsTooLongNamesTheLimit(t *testing.T) {
 	socket := "/" + strings.Repeat("x", 107)
 	for _, args := range [][]string{{"get", "a", "--timeout", "50ms", "--socket", socket}, {"admin", "init", "--admin-socket", socket}} {
