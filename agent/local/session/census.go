@@ -1,11 +1,5 @@
 package session
 
-import (
-	"cmp"
-
-	"github.com/raftlock/raftlock/internal/telemetry/measure"
-)
-
 // Census says how many sessions, waits and holds an agent has now.
 type Census struct {
 	// Sessions counts attached sessions, Waits queued acquires, and Holds the holds whose deadline
@@ -72,21 +66,4 @@ func (s *session) count(e *entry) {
 		e.countedAs = notCounted
 	}
 	s.counts[e.countedAs]++
-}
-
-// HoldAges lists the holds that Census counts. The grant of a hold from before this agent's start is not
-// known, so its age counts from the first call that saw it.
-func (h *Host) HoldAges() (holds []measure.Hold) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	now := h.cfg.Clock()
-	for _, s := range h.sessions {
-		for _, e := range s.entries {
-			if m := &e.measured; e.inUse() && now < s.lease.deadlineOf(e) {
-				m.seen = cmp.Or(m.seen, now)
-				holds = append(holds, measure.Hold{Lock: e.lock, Age: now - cmp.Or(m.granted, m.seen)})
-			}
-		}
-	}
-	return holds
 }

@@ -96,7 +96,7 @@ func (s *session) sendOutcome(rpc string, e *entry) {
 }
 
 func (s *session) sendConverted(rpc string, c *api.Converted) {
-	s.host.countAnswer(rpc, c.Reason)
+	s.host.observeReply(rpc, c.Reason)
 	if s.stream != nil {
 		s.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Converted{Converted: c}})
 	}

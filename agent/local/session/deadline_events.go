@@ -9,7 +9,6 @@ import (
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
-	"github.com/raftlock/raftlock/internal/telemetry/measure"
 )
 
 // holdsLost tells the application that holds are lost, and releases them in the cluster. Acquiring
@@ -22,14 +21,14 @@ func (s *session) holdsLost(lost []*entry) {
 		if !e.revoked && !givenBack {
 			expired++
 		}
-		s.meter.ended(e, onDeadline, measure.Failed)
+		s.observe.expired(e)
 		s.sendUpdate(&api.Standing{Seq: e.seq, State: api.Standing_STATE_GONE, Lock: e.lock, Token: e.token, Reason: api.Reason_REASON_LOST})
 		s.repeatUntilApplied(repeatedKey{kind: repeatRelease, seq: e.seq, token: e.token}, &command.Command{
 			Kind: &command.Command_Release{Release: &command.Release{Hold: e.seq, Token: e.token, Lost: !givenBack}},
 		})
 	}
 	if expired > 0 {
-		s.logLost(expired)
+		s.observe.notRenewed(expired)
 	}
 }
 

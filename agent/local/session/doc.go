@@ -27,6 +27,8 @@
 //   - drain.go has the phases of a drain, and spare.go decides who still gets locks, by those of older.go.
 //   - host.go has the session table, link events and the tick. reconcile.go runs after a reconnect,
 //     at the pace of waves.go. attachment.go has a session's phase, and resync.go what it still has to settle.
+//   - All of these report each event once, to observer.go. Metrics, spans, audit events and log lines follow
+//     from that, with the help of metrics.go, trace.go, audit.go and ending.go.
 //
 // A wait has no timeout here: the application cancels it. For a request without a session,
 // agent/local/service decides the timeout.

@@ -8,7 +8,6 @@ import (
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/internal/telemetry/measure"
-	"github.com/raftlock/raftlock/internal/telemetry/tracing"
 )
 
 // Policy enforces access rules and quotas. It is consulted for each new open or acquire, but not
@@ -82,10 +81,8 @@ func (s *session) recount(e *entry, ask policy.Ask, t *api.Trace) bool {
 		}
 		e.claim, e.awaitsRecount = claim, false
 		if why, detail := refusalOf(over); why != api.Reason_REASON_OK {
-			s.host.recordRefusal(e.spans.Context(), peer, e.lock, why, detail)
-			s.meter.answered(e, why)
-			s.meter.finished(e, measure.Refused)
-			s.remove(e.seq, tracing.OutcomeRefused, why)
+			s.observe.overQuota(e, peer, why, detail)
+			s.drop(e)
 			s.sendAnswer(measure.SessionAcquire, &api.Answer{Seq: e.seq, Reason: why, Detail: detail})
 			return
 		}
@@ -102,7 +99,7 @@ func (s *session) claimMinimum(e *entry, c *command.Command) (why api.Reason, de
 	}
 	why, detail = refusalOf(p.SetMinimum(s.opener.peer, policy.Minimum{Lock: e.lock, Token: e.token}, time.Duration(change.LeastNanos)))
 	if why != api.Reason_REASON_OK {
-		s.host.recordRefusal(e.spans.Context(), s.opener.peer, e.lock, why, detail)
+		s.observe.denied(e, s.opener.peer, why, detail)
 	}
 	return why, detail
 }
@@ -136,7 +133,7 @@ func (s *session) endDeniedWaits() {
 		if why := s.host.cfg.Policy.MayNotTake(peer, e.lock); why != "" {
 			s.denied[seq] = why
 			s.undo(seq)
-			s.host.recordRefusal(e.spans.Context(), peer, e.lock, api.Reason_REASON_DENIED, why)
+			s.observe.denied(e, peer, api.Reason_REASON_DENIED, why)
 		}
 	}
 }

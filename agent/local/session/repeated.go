@@ -77,7 +77,7 @@ func (s *session) proposeRepeated(k repeatedKey) {
 	c := s.repeated[k]
 	p := pending{what: proposeRepeated, repeated: k, command: c}
 	if e := s.releases[k]; e != nil {
-		p.trace = e.spans.Sent(s.host.up.Link)
+		p.trace = s.observe.sent(e)
 	}
 	s.propose(c, p)
 }

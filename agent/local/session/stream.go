@@ -213,7 +213,7 @@ func (s *session) sendUpdate(st *api.Standing) {
 
 // sendAnswer sends the answer to one sequence. rpc is the kind of its request.
 func (s *session) sendAnswer(rpc string, a *api.Answer) {
-	s.host.countAnswer(rpc, a.Reason)
+	s.host.observeReply(rpc, a.Reason)
 	if s.stream != nil {
 		s.stream.send(&api.SessionResponse{Response: &api.SessionResponse_Answer{Answer: a}})
 	}

@@ -24,7 +24,7 @@ var ignored = strings.Fields(`
 	leader.holdTimes leader.arrivals leader.progress leader.room plain.holdTable *watch.Replica uplink.Window session.waves
 
 	world.scenario world.trace world.log lockInLog.LockInfo Leadership.commitTime Leader.lastLook downlink.heard downlink.heardAt
-	Host.now Host.heard pending.sentAt Client.answers call.answersBefore entry.measured session.holdsAtResume stream.queueBytes Session.attempt leaseState.nextCheck Outcome.Changes`)
+	Host.now Host.heard pending.sentAt Client.answers call.answersBefore observed.measured observer.holdsAtResume stream.queueBytes Session.attempt leaseState.nextCheck Outcome.Changes`)
 
 // hasher hashes worlds. The zero value is ready to use.
 type hasher struct {
