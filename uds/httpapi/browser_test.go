@@ -97,7 +97,8 @@ func (busy) List(_ context.Context, q *api.ListRequest) (*api.ListResponse, erro
 		if q.People || q.After > evil { // only a search finds the user
 			return &api.ListResponse{}, nil
 		}
-		return &api.ListResponse{Locks: []*api.LockInfo{{Name: plainLock, Held: true, Holder: &api.Holder{Owner: "dia", Token: 1, User: "uid:77@n1"}}}}, nil
+		return &api.ListResponse{Locks: []*api.LockInfo{{Name: plainLock, Held: true, Holder: &api.Holder{Owner: "dia", Token: 1, User: "uid:77@n1"},
+			Metadata: map[string]string{"ticket": "OPS-7"}}}}, nil
 	}
 	return &api.ListResponse{Locks: []*api.LockInfo{{
 		Name: evil, Held: true, Waiters: 2, Holders: 1, Metadata: map[string]string{"job": evil},
@@ -134,12 +135,14 @@ func TestPageInBrowser(t *testing.T) {
 	b := busy{feed: newFeed(taken("oldest", 1, 1), taken("older", 2, 2))}
 	c := crowded{busy{feed: newFeed()}}
 	d := dropping{busy{feed: newFeed()}, new(atomic.Bool), new(atomic.Bool)}
+	o := odd{busy{feed: newFeed()}, new(atomic.Uint64)}
 	f := freezing{busy{feed: newFeed()}, new(atomic.Bool)}
 	visits := []struct {
 		address string
 		look    func(*testing.T, *browser.Page)
 	}{
-		{servePage(t, b), b.look}, {servePage(t, c), c.look}, {servePage(t, d), d.look}, {servePage(t, f), f.look},
+		{servePage(t, b), b.look}, {servePage(t, c), c.look}, {servePage(t, o) + "?search=reader", o.look},
+		{servePage(t, d), d.look}, {servePage(t, f), f.look},
 	}
 	p := browser.Open(t, "about:blank") // after the servers, which end only when the browser has
 	for _, v := range visits {
@@ -162,13 +165,13 @@ func (b busy) look(t *testing.T, p *browser.Page) {
 	p.Sees("#agents li.missing", "n3\nmissing")
 	p.Sees("#speed", "12:00:00, half of the requests for locks were answered within 2 ms")
 	p.Sees("#waits", evil+" on f1, for 1 min") // the strange owner
-	p.Sees("#waits", "ben on n1, pid 4711 (pay)")
+	p.Sees("#waits", "pay (pid 4711) of ben on n1")
 	p.Sees("#locks-title", "10,000")
 	p.Sees("#locks", evil) // it is sorted before all others
-	p.Picture(390, 844, false)
+	p.Resize(390, 844)
 	p.Until(`document.documentElement.scrollWidth <= 390`)                                                                                                      // despite the long name of a machine
 	p.Until(`[...document.querySelectorAll("#rows .token")].some((e) => e.textContent === "1000000000000000" && e.offsetWidth <= e.parentElement.clientWidth)`) // not cut off
-	p.Picture(1280, 900, false)
+	p.Resize(1280, 900)
 
 	// Something changes.
 	b.news <- taken("payroll", locksHeld+1, 2)
@@ -186,10 +189,14 @@ func (b busy) look(t *testing.T, p *browser.Page) {
 	search(p, "job=<img")
 	p.Sees("#waits", "Metadata: job="+evil)
 	search(p, "orders/05555")
-	p.Sees("#rows", ", pid 812 ("+evil+")")
+	p.Sees("#rows", evil+" (pid 812) of uid:1000 on n1")
+	search(p, "ticket=ops-7")
+	p.Sees("#rows .row:only-child", "ticket=OPS-7")
+	search(p, "ticket=ops-8")
+	p.Sees("#none", "No held lock matches. The search covers")
 	search(p, "uid:77")
 	p.Sees("#rows", "dia (uid:77@n1)")
-	p.Picture(390, 844, false)
+	p.Resize(390, 844)
 	p.Until(`[...document.querySelectorAll("#rows .lock, #rows .holder")].every((e) => e.scrollWidth <= e.clientWidth)`)
 
 	// The list lacks a lock that the policy has begun to hide. A search asks for it only once.
@@ -310,13 +317,17 @@ func (c crowded) Get(_ context.Context, q *api.GetRequest) (*api.GetResponse, er
 }
 
 func (c crowded) Watch(q *api.WatchRequest, to api.RaftLock_WatchServer) error {
-	var held []*api.Change
-	for _, l := range c.locks(1000) {
+	return c.watch(q, to, changesOf(c.locks(1000)))
+}
+
+// changesOf returns the changes with which a watch lists these locks.
+func changesOf(locks []*api.LockInfo) (held []*api.Change) {
+	for _, l := range locks {
 		for _, h := range l.HeldBy {
 			held = append(held, &api.Change{What: api.Change_WHAT_TAKEN, Lock: l.Name, Holder: h, Mode: l.Mode})
 		}
 	}
-	return c.watch(q, to, held)
+	return held
 }
 
 func (c crowded) look(_ *testing.T, p *browser.Page) {
@@ -351,6 +362,96 @@ func (c crowded) look(_ *testing.T, p *browser.Page) {
 	p.Until(`document.getElementById("search").value === "job/13"`)
 	p.Sees("#waits", "revoked\nwriter 13")
 	p.Sees("#rows .row:only-child", "revoked") // from the list
+}
+
+// odd is an API with names that break an address. Each such lock has more readers than a list names. The
+// lock "kept" is kept for its minimum time, and each list makes its holder a second older.
+type odd struct {
+	busy
+	lists *atomic.Uint64
+}
+
+var oddNames = []string{" ", "#", "%2F", ".", "..", "?", "a&b=c+d;", "a/../b", "a//b", "acquire"}
+
+func (o odd) locks(people int) (all []*api.LockInfo) {
+	queue := []*api.Waiter{{Owner: "ben"}}
+	for i, name := range oddNames {
+		l := &api.LockInfo{Name: name, Held: true, Mode: api.Mode_MODE_SHARED, Holders: 11, Waiters: 1, Queue: queue}
+		for k := range min(11, people) {
+			l.HeldBy = append(l.HeldBy, &api.Holder{Owner: "ann", Session: []byte{byte(k)}, Token: uint64(100 + i), Pid: int32(k + 1), Command: "reader"})
+		}
+		l.Holder = l.HeldBy[0]
+		all = append(all, l)
+	}
+	gone := &api.Holder{Owner: "cho", Token: 7, Process: api.Process_PROCESS_GONE}
+	slow := &api.Holder{Owner: "dia", Token: 8, Command: "slow", Pid: 4711, HeldNanos: o.lists.Load() * uint64(time.Second), WaitsFor: "..", WaitsForOwner: "ann"}
+	return append(all,
+		&api.LockInfo{Name: "kept", Held: true, Holder: gone, HeldBy: []*api.Holder{gone}, KeptNanos: uint64(90 * time.Second), Waiters: 1, Queue: queue},
+		&api.LockInfo{Name: "slow", Held: true, Holder: slow, HeldBy: []*api.Holder{slow}, Waiters: 1, Queue: queue})
+}
+
+func (o odd) List(_ context.Context, q *api.ListRequest) (*api.ListResponse, error) {
+	if q.Contested {
+		o.lists.Add(1)
+	}
+	return &api.ListResponse{Locks: o.locks(10)}, nil
+}
+
+func (o odd) Get(_ context.Context, q *api.GetRequest) (*api.GetResponse, error) {
+	return &api.GetResponse{Lock: o.locks(1000)[slices.Index(oddNames, q.Lock)]}, nil
+}
+
+func (o odd) Watch(q *api.WatchRequest, to api.RaftLock_WatchServer) error {
+	return o.watch(q, to, changesOf(o.locks(1000)))
+}
+
+// look uses the keyboard, on a phone.
+func (o odd) look(t *testing.T, p *browser.Page) {
+	p.Resize(390, 844)
+	p.Until(fmt.Sprintf(`document.querySelectorAll("#waits .holder").length === %d && document.getElementById("trouble").hidden`, 11*len(oddNames)))
+	redraw := func() { p.Read(`import("/page/waits.js").then((m) => m.askWaits())`, new(any)) }
+	search(p, "")
+	redraw()
+	p.Sees("#waits", "cho has left, and it is kept for its minimum time, at most 2 min more")
+	p.Sees("#waits", "waits for .., which reader (pid 1) of ann holds")
+
+	// The focus and each selection outlast changes around them.
+	p.Read(`document.getElementById("search").focus()`, nil)
+	for range slices.Index(oddNames, "..") + 1 {
+		p.Press("Tab")
+	}
+	p.Sees(":focus", "and 6 more holders")
+	stays := func(selector, text string, change func()) {
+		t.Helper()
+		p.Read(fmt.Sprintf(`{
+			const e = [...document.querySelectorAll(%[1]q)].find((e) => e.textContent.includes(%[2]q)).firstChild;
+			const at = e.data.indexOf(%[2]q);
+			getSelection().setBaseAndExtent(e, at, e, at + %[2]q.length);
+		}`, selector, text), new(any))
+		change()
+		var got string
+		if p.Read(`String(getSelection())`, &got); got != text {
+			t.Errorf("%s: %q was selected, and %q is", selector, text, got)
+		}
+	}
+	stays("#waits .holder", "4711", redraw) // the age in the same text changes
+	stays("#rows .token", "101", func() {
+		for i := range uint64(60) { // more than fit into the view, and sorted before it
+			o.news <- taken(fmt.Sprint("!", i), 200+i, 0)
+		}
+		p.Sees("#locks-title", "72")
+		p.Sees("#events", "!59: ")
+	})
+	stays("#events span", "!59", func() {
+		named := taken("!named", 300, 0)
+		named.Holder.Pid, named.Holder.Command = 812, "pay"
+		o.news <- named
+		p.Sees("#events", "!named: pay (pid 812) of uid:1000 on n1 has it")
+	})
+	p.Until(`document.documentElement.scrollWidth <= 390`)
+	p.Press("Enter")
+	p.Until(`location.search === "?search=.." && document.querySelectorAll("#waits li:first-child .holder").length === 11`)
+	p.Resize(1280, 900)
 }
 
 // dropping is an API whose first watch ends before it has listed all locks. It refuses watches while it is down.

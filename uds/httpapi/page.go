@@ -23,7 +23,7 @@ type Minute struct {
 }
 
 // addPage adds the web page. The page reads locks from the public /events and /locks, and
-// everything else from /page/cluster and /page/history, which are not a stable API.
+// everything else from /page/cluster, /page/history and /page/lock, which are not a stable API.
 func (h *Handler) addPage() {
 	directory, err := fs.Sub(pageFiles, "page")
 	if err != nil {
@@ -36,6 +36,20 @@ func (h *Handler) addPage() {
 	}
 	h.fixed["/page/cluster"] = route{http.MethodGet: h.pageCluster}
 	h.fixed["/page/history"] = route{http.MethodGet: h.pageHistory}
+	h.fixed["/page/lock"] = route{http.MethodGet: h.pageLock}
+}
+
+// pageLock answers with a lock and its people, or with nothing if it is free. The name is in the query,
+// because a browser removes "." and ".." from a path, even if they are escaped.
+func (h *Handler) pageLock(w http.ResponseWriter, r *http.Request) {
+	switch a, err := h.c.API.Get(r.Context(), &api.GetRequest{Lock: r.URL.Query().Get("key"), People: true}); {
+	case err != nil:
+		refuse(w, err)
+	case a.GetLock().GetHeld():
+		answer(w, http.StatusOK, map[string]readLock{"lock": h.readLock(a.Lock)})
+	default:
+		answer(w, http.StatusOK, struct{}{})
+	}
 }
 
 // pageData is the answer of /page/cluster.

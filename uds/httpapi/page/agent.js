@@ -1,6 +1,6 @@
 // Shows the cluster as this agent sees it. The page changes nothing.
 
-import { $, make, write, trouble } from './dom.js';
+import { $, make, group, write, fill, trouble } from './dom.js';
 import { ask, Silence } from './ask.js';
 import { drawSpeed } from './speed.js';
 import { watchLocks, drawLocks, describeShown, lookUp, askChanges } from './locks.js';
@@ -27,25 +27,13 @@ const roles = { unknown: 'role unknown', fresh: 'new' }; // other roles keep the
 
 function drawAgents(state) {
   const nodes = grouped(state.nodes).sort((a, b) => order.indexOf(a.role) - order.indexOf(b.role));
-  const list = $('agents');
-  while (list.children.length > nodes.length) list.lastChild.remove();
-  nodes.forEach((node, i) => {
-    if (!list.children[i]) {
-      const e = make('li');
-      const rail = make('div', 'rail');
-      rail.append(make('span'));
-      e.append(rail, make('span', 'name'), make('span', 'role'), make('span', 'machine'));
-      list.append(e);
-    }
-    const e = list.children[i];
-    const [rail, name, role, machine] = e.children;
+  fill($('agents'), nodes.map((node) => {
     const leads = node.name === state.leader;
-    e.className = `${node.role} ${node.alive ? '' : 'missing'}`;
-    rail.firstChild.className = `sign ${node.alive ? '' : 'dead'} ${leads ? 'leads' : ''} ${node.role === 'forwarder' ? 'forwards' : ''}`;
-    write(name, node.name);
-    write(role, (node.alive ? (leads ? 'leader' : roles[node.role] ?? node.role) : 'missing') + (node.zone ? `, ${node.zone}` : ''));
-    write(machine, node.machine ? `on ${node.machine}` : node.hint ?? '');
-  });
+    const sign = make('span', `sign ${node.alive ? '' : 'dead'} ${leads ? 'leads' : ''} ${node.role === 'forwarder' ? 'forwards' : ''}`);
+    const role = (node.alive ? (leads ? 'leader' : roles[node.role] ?? node.role) : 'missing') + (node.zone ? `, ${node.zone}` : '');
+    return group('li', `${node.role} ${node.alive ? '' : 'missing'}`, node.name, group('div', 'rail', '', sign),
+      make('span', 'name', node.name), make('span', 'role', role), make('span', 'machine', node.machine ? `on ${node.machine}` : node.hint ?? ''));
+  }));
 }
 
 let agent = location.host; // until it has told its name

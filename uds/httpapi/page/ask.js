@@ -7,7 +7,7 @@ export class Silence extends Error {}
 export async function ask(path, patience = 15000) {
   const body = await fetch(path, { signal: AbortSignal.timeout(patience) }).then((answer) => answer.json()).catch(() => null);
   if (!body) throw new Silence('This agent does not answer.');
-  if (body.error) throw new Error(body.error.message.replace(/^./, (first) => first.toUpperCase()), { cause: body.error.reason });
+  if (body.error) throw new Error(body.error.message.replace(/^./, (first) => first.toUpperCase()));
   return body;
 }
 
@@ -22,11 +22,4 @@ export const holderCount = (lock) => lock.holder_count ?? 1;
 export const unlisted = (lock) => holderCount(lock) - holdersOf(lock).length + lock.waiters - waitersOf(lock).length;
 
 // Reads a lock of a list again, with up to 1000 holders and waiters. A list has only 10 of each.
-export async function askWhole(lock) {
-  try {
-    return (await ask(`locks/${encodeURIComponent(lock.key)}?people=true`)).lock;
-  } catch (error) {
-    if (['NOT_FOUND', 'INVALID'].includes(error.cause)) return lock; // it is free by now, or has a name like "acquire"
-    throw error;
-  }
-}
+export const askWhole = async (lock) => (await ask(`page/lock?${new URLSearchParams({ key: lock.key })}`)).lock ?? lock;

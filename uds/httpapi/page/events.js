@@ -1,6 +1,6 @@
 // Shows what has happened. It all comes from the history, because only that has the times of changes.
 
-import { $, make, write, fill } from './dom.js';
+import { $, make, group, write, fill } from './dom.js';
 import { ask } from './ask.js';
 import { holds } from './holds.js';
 import { who, mode, session, listed, when } from './words.js';
@@ -27,10 +27,9 @@ const told = {
 const timeOf = (change) => change.time && new Date(change.time);
 
 function drawEvent(c) {
-  const e = make('li');
   const how = listed(mode(c), session(c));
-  e.append(make('time', '', when(timeOf(c))), make('span', '', `${c.key}: ${told[c.what]?.(c) ?? c.what}${how && ` (${how})`}`));
-  return e;
+  const text = `${c.key}: ${told[c.what]?.(c) ?? c.what}${how && ` (${how})`}`;
+  return group('li', '', JSON.stringify(c), make('time', '', when(timeOf(c))), make('span', '', text));
 }
 
 // Reads the history of all locks or of one, and tells the holds what it says about them.

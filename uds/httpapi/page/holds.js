@@ -1,11 +1,11 @@
 // Keeps every hold of every lock, from the changes that /events sends.
 
 import { finds } from './search.js';
-import { withProcess, session } from './words.js';
+import { withProcess, session, metadataOf } from './words.js';
 
 // Identifies a hold by its session, or else its owner name, and by its permit: one process can hold
 // several permits.
-const idOf = (hold) => `${hold.session || hold.owner} ${hold.permit ?? ''}`;
+export const idOf = (hold) => `${hold.session || hold.owner} ${hold.permit ?? ''}`;
 
 // Reports whether a change, or a holder in a list, is about this hold. The fencing token decides,
 // except for shared holds, which all have the same token.
@@ -48,9 +48,10 @@ export class Holds {
     holds.set(id, {
       ...change,
       user: known?.user,
-      pid: known?.pid,
-      command: known?.command,
+      pid: change.pid ?? known?.pid,
+      command: change.command ?? known?.command,
       since: known?.since,
+      metadata: known?.metadata,
       times: known ? known.times + (change.what === 'taken') : 1, // one process can hold a shared lock several times
       kept: change.what === 'kept',
       revoked: change.what === 'revoked' || known?.revoked,
@@ -81,18 +82,18 @@ export class Holds {
   }
 
   // Records what a list tells about a holder. The history's time is more exact than its age, and stays.
-  describe(key, { user, pid, command, held_for: age, revoked, ...holder }) {
+  describe(key, { user, pid, command, held_for: age, revoked, metadata, ...holder }) {
     for (const hold of this.about(key, holder)) {
-      Object.assign(hold, { user, pid: pid ?? hold.pid, command });
+      Object.assign(hold, { user, pid: pid ?? hold.pid, command: command ?? hold.command, metadata: metadata ?? hold.metadata });
       hold.since ??= age && new Date(Date.now() - 1000 * parseFloat(age));
       hold.revoked ||= revoked;
     }
   }
 
-  // Returns the holds whose lock, holder, agent or token contain the text, sorted by lock.
+  // Returns the holds whose lock, holder, agent, token or metadata contain the text, sorted by lock.
   find(text) {
     const all = [...this.locks.keys()].sort().flatMap((name) => this.of(name));
-    return text ? all.filter((hold) => finds(text, hold.key, withProcess(hold), session(hold) || '', hold.agent, hold.version)) : all;
+    return text ? all.filter((hold) => finds(text, hold.key, withProcess(hold), session(hold) || '', hold.agent, hold.version, metadataOf(hold))) : all;
   }
 }
 

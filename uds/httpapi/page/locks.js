@@ -1,16 +1,17 @@
 // Shows the locks that are held, as they change.
 
-import { $, make, write, listen } from './dom.js';
+import { $, make, group, write, fill, listen } from './dom.js';
 import { askPage, askWhole, holdersOf, holderCount } from './ask.js';
 import { drawEvents, recall } from './events.js';
-import { holds } from './holds.js';
-import { sought } from './search.js';
-import { withProcess, mode, session, listed, number, when } from './words.js';
+import { holds, idOf } from './holds.js';
+import { sought, finds } from './search.js';
+import { withProcess, mode, session, metadataOf, listed, number, when } from './words.js';
 
 const rowHeight = 34; // the least, as in agent.css
 const margin = 4 * rowHeight; // how far rows are drawn above and below the view
 const drawEvery = 250; // milliseconds
 const limitMax = 1000; // locks in one answer, as in reads.go
+const noMatch = "No held lock matches. The search covers names, holders, agents, tokens, and the metadata of each lock's first holder.";
 
 let found = [];
 let shown = []; // those of them that are drawn
@@ -23,7 +24,7 @@ function drawSoon() {
   setTimeout(() => requestAnimationFrame(drawLocks), drawEvery);
 }
 
-// Changes name no users, processes or programs, so this reads them for the holds that lack a mark, and
+// Changes have no users and no metadata, so this reads them for the holds that lack a mark, and
 // marks these. It reads only those parts of the list that begin with such a hold, and each hold only
 // once: the list may not have it. So a page that stays open does not read all locks again and again.
 async function describe(some, mark, query) {
@@ -55,7 +56,7 @@ export async function describeShown() {
   if (await recall(some)) drawSoon();
 }
 
-let lookedUp = null; // the locks whose users, processes and programs the search has; a new connection has others
+let lookedUp = null; // the locks whose users, programs and metadata the search has; a new connection has others
 
 export async function lookUp() {
   const locks = sought() && holds.current ? holds.locks : null;
@@ -78,16 +79,26 @@ export function drawLocks() {
   write($('locks-title'), `Locks that are held: ${number(holds.locks.size)}`);
   const searching = sought() && lookedUp !== holds.locks;
   $('none').hidden = found.length > 0 && !searching;
-  write($('none'), searching ? 'Looking for users and programs…' : sought() ? 'No held lock matches.' : 'Nobody holds a lock.');
-  drawRows();
+  write($('none'), searching ? 'Looking for users, programs and metadata…' : sought() ? noMatch : 'Nobody holds a lock.');
+  // A row with a selection stays in its place, or other locks could push it out of the rows that are drawn.
+  const rows = [...$('rows').children];
+  const selected = rows.find((row) => getSelection().containsNode(row, true));
+  const index = selected ? found.findIndex((hold) => keyOf(hold) === selected.dataset.key) : -1;
+  if (index < 0) return drawRows();
+  const { top } = selected.getBoundingClientRect();
+  drawRows(index - rows.indexOf(selected));
+  $('locks').scrollTop += selected.getBoundingClientRect().top - top;
 }
+
+// An exclusive lock keeps its row when its holder changes.
+const keyOf = (hold) => `${hold.key} ${mode(hold) && idOf(hold)}`;
 
 // Long names wrap, so a row's height is known only after it has been drawn.
 const heightOf = (hold) => hold.height ?? rowHeight;
 const heightOfAll = (some) => some.reduce((sum, hold) => sum + heightOf(hold), 0);
 
-// Draws only the rows that are in view. Padding takes the place of the others.
-function drawRows() {
+// Draws only the rows that are in view. Padding takes the place of the others. from can name the first row instead.
+function drawRows(from) {
   const view = $('locks');
   const rows = $('rows');
   const { scrollTop } = view;
@@ -95,50 +106,38 @@ function drawRows() {
   const count = Math.ceil((innerHeight + 2 * margin) / rowHeight);
   let first = 0;
   let above = 0;
-  while (first < found.length - count && above + heightOf(found[first]) < scrollTop - margin) above += heightOf(found[first++]);
+  while (first < found.length - count && (from === undefined ? above + heightOf(found[first]) < scrollTop - margin : first < from)) above += heightOf(found[first++]);
   shown = found.slice(first, first + count);
-  while (rows.children.length > shown.length) rows.lastChild.remove();
-  while (rows.children.length < shown.length) rows.append(makeRow());
-  for (const [i, hold] of shown.entries()) fillRow(rows.children[i], hold, first + i);
+  fill(rows, shown.map((hold, i) => drawRow(hold, first + i)));
   rows.style.padding = `${above}px 0 ${heightOfAll(found.slice(first + count))}px`;
   for (const [i, hold] of shown.entries()) hold.height = rows.children[i].getBoundingClientRect().height;
   if (atEnd) view.scrollTop = view.scrollHeight;
 }
 
-function makeRow() {
-  const row = make('div', 'row');
+function drawRow(hold, i) {
+  const revoked = make('span', 'revoked', 'revoked');
+  revoked.hidden = !hold.revoked || hold.kept;
+  const matched = sought() && finds(sought(), metadataOf(hold)) && metadataOf(hold);
+  const row = group('div', 'row', keyOf(hold),
+    make('span', 'lock', hold.key),
+    group('span', 'holder', '', make('span', '', hold.kept ? 'nobody; it is kept for its minimum time' : withProcess(hold)),
+      make('span', 'how', listed(mode(hold), session(hold), hold.times > 1 && `${hold.times} times`, matched)), revoked),
+    group('span', '', '', make('span', revoked.hidden ? 'token small' : 'token small old', hold.version)),
+    make('span', 'since', when(hold.since)));
   row.setAttribute('role', 'row');
-  for (const name of ['lock', 'holder', '', 'since']) {
-    const cell = make('span', name);
-    cell.setAttribute('role', 'cell');
-    row.append(cell);
-  }
-  row.children[1].append(make('span'), make('span', 'how'), make('span', 'revoked', 'revoked'));
-  row.children[2].append(make('span', 'token small'));
+  row.setAttribute('aria-rowindex', i + 2);
+  for (const cell of row.children) cell.setAttribute('role', 'cell');
   return row;
 }
 
-function fillRow(row, hold, i) {
-  const [lock, holder, token, since] = row.children;
-  row.setAttribute('aria-rowindex', i + 2);
-  write(lock, hold.key);
-  const [name, how, revoked] = holder.children;
-  write(name, hold.kept ? 'nobody; it is kept for its minimum time' : withProcess(hold));
-  write(how, listed(mode(hold), session(hold), hold.times > 1 && `${hold.times} times`));
-  revoked.hidden = !hold.revoked || hold.kept;
-  token.firstChild.classList.toggle('old', !revoked.hidden);
-  write(token.firstChild, hold.version);
-  write(since, when(hold.since));
-}
-
 export function watchLocks() {
-  $('locks').onscroll = drawRows;
+  $('locks').onscroll = () => drawRows();
   $('locks').onkeydown = (event) => {
     if (event.key !== 'End') return;
     event.preventDefault(); // a smooth scroll would stop short, because rows grow as they are drawn
     $('locks').scrollTop = $('locks').scrollHeight;
   };
-  window.onresize = drawRows;
+  window.onresize = () => drawRows();
   listen('events', {
     begins: () => holds.apply({ what: 'missed' }),
     fails: () => (interrupted = true),

@@ -2,7 +2,7 @@
 
 import { $ } from './dom.js';
 
-export const sought = () => $('search').value.trim().toLowerCase();
+export const sought = () => ($('search').value.trim() || $('search').value).toLowerCase(); // a lock's name can be all spaces
 
 export const finds = (text, ...parts) => parts.join('\n').toLowerCase().includes(text);
 

@@ -1,16 +1,16 @@
 // Shows who waits for whom.
 
-import { $, make, fill } from './dom.js';
+import { $, make, group, fill } from './dom.js';
 import { askPage, askWhole, holdersOf, waitersOf, holderCount, unlisted } from './ask.js';
 import { recall } from './events.js';
 import { holds, same } from './holds.js';
 import { sought, finds, addressOf } from './search.js';
-import { withProcess, mode, listed, number, more } from './words.js';
+import { who, withProcess, mode, metadataOf, listed, number, more } from './words.js';
 
 const locksMax = 12;
 const peopleMax = 5; // holders of a lock, and waiters; a search shows all
 
-const processes = { silent: 'its process does not answer', unreachable: 'its host cannot be reached', gone: 'which is gone' };
+const processes = { silent: 'its process does not answer', unreachable: 'its host cannot be reached' };
 
 // The locks with waiters, as they were last read. rest counts the unread ones that follow them, and
 // next is set if even more follow. whole means that all were read, for a search.
@@ -40,47 +40,45 @@ async function askAll() {
 }
 
 // Formats a duration for display: "75.2s" becomes "1 min".
-function age(span) {
+function age(span, round = Math.floor) {
   const seconds = parseFloat(span);
-  if (seconds < 60) return `${Math.floor(seconds)} s`;
-  return seconds < 7200 ? `${Math.floor(seconds / 60)} min` : `${Math.floor(seconds / 3600)} h`;
+  if (seconds < 60) return `${round(seconds)} s`;
+  return seconds < 7200 ? `${round(seconds / 60)} min` : `${round(seconds / 3600)} h`;
 }
 
 // Describes a holder: how and how long it has held the lock, what it waits for, and its process's state.
 function holderText(h, lock) {
-  const other = `waits for ${h.waits_for}${h.waits_for_owner ? `, which ${h.waits_for_owner} holds` : ''}`;
+  const rest = lock.kept && same(lock, h) && `at most ${age(lock.kept, Math.ceil)} more`;
+  if (h.process === 'gone') return listed(`${withProcess(h)} has left, and it is kept for its minimum time`, rest, mode(h));
+  const next = holds.of(h.waits_for).find((hold) => hold.owner === h.waits_for_owner) ?? { owner: h.waits_for_owner };
+  const other = listed(`waits for ${h.waits_for}`, next.kept ? 'which is kept for its minimum time' : next.owner && `which ${who(next)} holds`);
   const waits = h.waits_for && (h.waits_for === lock.key ? 'another of its calls waits' : other);
   const revoked = (lock.revoked && same(lock, h)) || holds.about(lock.key, h).some((hold) => hold.revoked); // a list tells it of one holder only
   return listed(withProcess(h), mode({ ...h, shared: lock.shared }), h.held_for && `for ${age(h.held_for)}`, revoked && 'revoked', waits, processes[h.process]);
 }
 
 // Draws some of a lock's holders or waiters, and says how many more there are.
-function drawPeople(lock, noun, texts, count) {
-  const all = texts.slice(0, sought() ? Infinity : peopleMax).map((text) => make('span', noun, text));
+function drawPeople(lock, noun, people, count, textOf) {
+  const all = people.slice(0, sought() ? Infinity : peopleMax).map((p) => make('span', noun, textOf(p, lock), p.session || p.owner));
   if (count <= all.length) return all;
-  const rest = make(sought() ? 'span' : 'a', 'more', `and ${more(count - all.length, noun)}`);
+  const rest = make(sought() ? 'span' : 'a', 'more', `and ${more(count - all.length, noun)}`, noun);
   rest.href = addressOf(lock.key);
   return [...all, rest];
 }
 
-const metadataOf = (lock) => listed(...Object.entries(lock.metadata).map(([name, value]) => `${name}=${value}`));
-
 function drawWait(lock) {
-  const e = make('li');
-  const queue = make('div', 'queue');
-  queue.append(
-    ...drawPeople(lock, 'holder', holdersOf(lock).map((h) => holderText(h, lock)), holderCount(lock)),
-    ...drawPeople(lock, 'waiter', waitersOf(lock).map((w) => listed(withProcess(w), mode(w))), lock.waiters),
+  const queue = group('div', 'queue', '',
+    ...drawPeople(lock, 'holder', holdersOf(lock), holderCount(lock), holderText),
+    ...drawPeople(lock, 'waiter', waitersOf(lock), lock.waiters, (w) => listed(withProcess(w), mode(w))),
   );
   const about = metadataOf(lock);
-  e.append(make('div', 'lock', lock.key), queue, make('div', 'about', about && `Metadata${holderCount(lock) > 1 ? ` of ${withProcess(lock)}` : ''}: ${about}`));
-  return e;
+  return group('li', '', lock.key, make('div', 'lock', lock.key), queue, make('div', 'about', about && `Metadata${holderCount(lock) > 1 ? ` of ${withProcess(lock)}` : ''}: ${about}`));
 }
 
 // Returns the locks that a search finds. The one with exactly that name comes first, so it is always shown.
 function find(text) {
   const people = (lock) => [...holdersOf(lock), ...waitersOf(lock)].flatMap((p) => [withProcess(p), p.agent, p.version]);
-  const exact = (lock) => lock.key.toLowerCase() === text;
+  const exact = (lock) => lock.key.trim().toLowerCase() === text.trim();
   return read.locks.filter((lock) => finds(text, lock.key, metadataOf(lock), ...people(lock))).sort((a, b) => exact(b) - exact(a));
 }
 
