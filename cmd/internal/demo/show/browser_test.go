@@ -168,7 +168,7 @@ func nothingOverlaps(t *testing.T, p *browser.Page, link string, board *Board) {
 		for _, playing := range []bool{false, true} {
 			board.Change(func(s *State) { s.Story.Playing = playing })
 			p.Until(fmt.Sprintf(`document.body.matches(".playing") === %t`, playing))
-			for _, width := range []int{390, 1280} {
+			for _, width := range []int{320, 390, 1280} {
 				p.Resize(width, 700)
 				p.Sees(".holds .token", fmt.Sprint(token))
 				p.Sees("#book .token", fmt.Sprint(token-1))
