@@ -46,7 +46,7 @@ func TestDemo(t *testing.T) {
 }
 
 // The holder is paused, and goes on as soon as the page shows another one. That one has not written
-// yet, but the late write is refused.
+// yet, but the late write is refused. The next paused holder loses the lock although most voters are dead.
 func TestDemoRefusesALateWrite(t *testing.T) {
 	needs.Long(t)
 	p := startDemo(t).openPage()
@@ -66,6 +66,13 @@ func TestDemoRefusesALateWrite(t *testing.T) {
 			t.Fatalf("the write of %+v was accepted: the logbook has %+v", late, p.Book)
 		}
 	}
+	// Without a quorum, nobody tells the page that a lease is over.
+	p.until("a worker holds the lock", func() bool { return p.Lock.Worker != "" })
+	p.do("pause", p.Lock.Worker)
+	for _, voter := range []string{"n1", "n2", "n3"} {
+		p.do("kill", voter)
+	}
+	p.until("the lease ends", func() bool { return p.Leader == "" && p.Lock.Worker == "" })
 }
 
 // An agent is cut off for 30 s while all CPUs are busy. The leader stays, and the lock passes on.

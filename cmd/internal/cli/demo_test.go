@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"slices"
@@ -309,6 +310,32 @@ func TestDemoPage(t *testing.T) {
 	if again := cluster(t, dir).Agents[1].PID; again == first {
 		t.Errorf("cluster.json has still the process %d", first)
 	}
+	// An agent is killed, and started in a terminal. The page, its buttons and the files follow it.
+	n3 := cluster(t, dir).Agents[2]
+	is := func(want show.Condition) {
+		t.Helper()
+		until("n3 is "+string(want), func(s *show.State) bool { return s.Agent("n3").Condition == want })
+	}
+	do("kill", "n3")
+	is(show.Dead)
+	p.until("n3 (pid")
+	byHand := exec.CommandContext(t.Context(), n3.Command[0], n3.Command[1:]...)
+	byHand.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "RAFTLOCK_") })
+	if err := byHand.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = byHand.Wait() })
+	gone := watch(t, byHand.Process.Pid)
+	is(show.Up)
+	hasPID(t, dir, "n3", byHand.Process.Pid)
+	if told := cluster(t, dir).Agents[2].PID; told != byHand.Process.Pid {
+		t.Errorf("cluster.json has the process %d, not %d", told, byHand.Process.Pid)
+	}
+	do("kill", "n3")
+	is(show.Dead)
+	do("restore", "n3")
+	gone()
+	is(show.Up)
 	do("pause", "Ann")
 	until("Ann is paused", func(s *show.State) bool { return s.Worker("Ann").Condition == show.Paused })
 	// If a visitor has killed all agents, the demo goes on: they can be brought back.

@@ -8,9 +8,9 @@
 // written there atomically. Each running agent has a pid file, NAME.pid, and the leader also leader.pid.
 //
 // A killed agent stays down until it is restarted from the web page, or with its command
-// from cluster.json. When Run returns, or when its process dies for any reason, all
-// agents that it has started are gone. If the directory is used again, the same cluster
-// starts at the same addresses.
+// from cluster.json. The page, the pid files and cluster.json then follow the new process.
+// When Run returns, or when its process dies for any reason, all agents that it has started
+// are gone. If the directory is used again, the same cluster starts at the same addresses.
 //
 // # The page
 //

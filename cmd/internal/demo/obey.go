@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/raftlock/raftlock/cmd/internal/demo/show"
 )
@@ -17,13 +18,17 @@ func (c *cluster) obey(o show.Order) error {
 	p := c.processes[i]
 	switch o.Do {
 	case show.Kill:
+		if err := p.signal(syscall.SIGKILL); err != nil {
+			return err
+		}
 		p.killed = true
-		_ = p.cmd.Process.Kill() // fails only if the process has already exited
 		c.state.forget(p.Name)
 		c.stage.tell(p.Name + " was killed")
 	case show.Pause:
+		if err := p.signal(syscall.SIGSTOP); err != nil {
+			return err
+		}
 		p.paused = true
-		_ = p.cmd.Process.Signal(syscall.SIGSTOP)
 		c.stage.tell(p.Name + " was paused")
 	case show.Cut:
 		if c.relay == nil {
@@ -52,10 +57,14 @@ func (c *cluster) restore(i int) error {
 	}
 	if p.paused {
 		p.paused = false
-		_ = p.cmd.Process.Signal(syscall.SIGCONT)
+		_ = p.signal(syscall.SIGCONT) // the pause has shown that it can be signalled
 	}
-	for p.killed && !p.ended {
-		c.ended(<-c.exits) // wait until the killed process has exited
+	for c.follow(i); p.killed && !p.ended; c.follow(i) { // wait until the killed process has exited
+		select {
+		case other := <-c.exits:
+			c.ended(other)
+		case <-time.After(askEvery):
+		}
 	}
 	if !p.ended {
 		return nil

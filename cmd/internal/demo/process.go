@@ -1,6 +1,8 @@
 package demo
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -34,6 +36,8 @@ type process struct {
 	log  string
 	cmd  *exec.Cmd
 	gone chan struct{}
+	// byHand is the process that the user has started in place of cmd's. Agent.PID and the flags are then about it.
+	byHand *os.Process
 
 	// Only Run's goroutine uses these flags. ended is true once the exit was printed. The others record
 	// actions from the web page.
@@ -80,6 +84,14 @@ func (p *process) tail() []string {
 	n, _ := f.ReadAt(text, from)
 	lines := strings.Split(strings.TrimSpace(string(text[:n])), "\n")
 	return lines[max(0, len(lines)-logTailLines):]
+}
+
+// signal sends a signal to the agent, whoever has started it. One that has exited needs none.
+func (p *process) signal(s syscall.Signal) error {
+	if err := cmp.Or(p.byHand, p.cmd.Process).Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
+		return fmt.Errorf("signal %s (pid %d): %w", p.Name, p.PID, err)
+	}
+	return nil
 }
 
 func (p *process) alive() bool {

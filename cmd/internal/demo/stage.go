@@ -169,13 +169,22 @@ func (s *stage) pollLock() {
 	}
 	tick := time.NewTicker(lockEvery)
 	defer tick.Stop()
+	var token uint64       // of the last holder that was read
+	var leaseEnd time.Time // of that holder
 	for next := 0; ; {
 		ctx, cancel := context.WithTimeout(s.ctx, lockTimeout)
 		lock, err := clients[next].Get(ctx, workers.LockName, raftlock.WithPeople())
 		cancel()
 		if err != nil {
 			next = (next + 1) % len(clients)
+			// Without a quorum nobody tells that the lease is over. The story's holder outlasts a slow election.
+			if time.Now().After(leaseEnd) && !s.board.Keeps(token) {
+				s.board.Observe(show.Lock{Token: token}, nil)
+			}
 		} else {
+			for _, h := range lock.HeldBy {
+				token, leaseEnd = h.Token, time.Now().Add(h.LeaseLeft)
+			}
 			var queue []string
 			for _, w := range lock.Queue {
 				queue = append(queue, w.Command)

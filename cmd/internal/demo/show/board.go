@@ -189,7 +189,7 @@ func (b *Board) Write(e Entry) {
 			last = s.Book[0].Highest
 		}
 		if e.Highest > last+tokensJump {
-			s.tell("most voters were started again, so tokens go on at a much higher number")
+			s.tell("tokens jump to a much higher number: the election needed a restarted voter, which might have forgotten some tokens")
 		}
 		e.Late = !e.Refused && (s.Lock.Token > e.Token || s.Lock == Lock{Token: e.Token})
 		s.Book = first(bookMax, e, s.Book)
@@ -242,6 +242,9 @@ func (b *Board) Observe(l Lock, queue []string) {
 		s.queue = queue
 		if w := s.Worker(l.Worker); w != nil && w.Token != l.Token && s.hindrance(w) == "" {
 			return
+		}
+		if w := s.Worker(l.Worker); w != nil && s.Lock == (Lock{Token: l.Token}) && s.hindrance(w) != "" {
+			return // its lease ran out without a quorum, and a new leader only waits for one more
 		}
 		if w := s.Worker(s.Lock.Worker); w != nil && l != s.Lock && w.Doing != Rests && s.hindrance(w) != "" {
 			s.tell(fmt.Sprintf("%s has lost the lock and token %d, because %s", w.Name, s.Lock.Token, s.hindrance(w)))

@@ -53,6 +53,8 @@ func TestHolderThatIsShown(t *testing.T) {
 	shows("the lock is free", Lock{}, Lock{"", 1})
 	b.Change(func(s *State) { s.Worker("Ben").Condition = Paused })
 	shows("a paused waiter has got it", Lock{"Ben", 2}, Lock{"Ben", 2})
+	shows("its lease has run out without a quorum", Lock{"", 2}, Lock{"", 2})
+	shows("a new leader waits for one more lease", Lock{"Ben", 2}, Lock{"", 2})
 }
 
 func TestSurprisesHaveReasons(t *testing.T) {
