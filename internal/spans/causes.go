@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// Cause is a part of an acquire's time. In JSON, Took is in nanoseconds.
+// Cause is a part of an acquire's time.
 type Cause struct {
 	// Span is the name of the spans that cover this time, or empty if none does.
-	Span string `json:"span"`
+	Span string
 	// Text completes "The acquire spent this time ...".
-	Text string        `json:"text"`
-	Took time.Duration `json:"took"`
+	Text string
+	Took time.Duration
 }
 
 // ranking lists the spans that explain time. Where spans overlap, the time goes to the one that is listed

@@ -195,7 +195,7 @@ func leadsTo(t *testing.T, wait, holders *spans.Span, agent string) {
 func (r *receiver) keep(t *testing.T, traces ...*spans.Span) {
 	t.Helper()
 	for _, n := range traces {
-		t.Logf("the trace of the %s\n%s", n.Process, strings.Join(n.Lines(), "\n"))
+		t.Logf("the trace of the %s\n%s", n.Process, strings.Join(n.Report(n.Waiter(), n.Holder()).Lines(), "\n"))
 	}
 	text, err := r.json(traces...)
 	must(t, err)

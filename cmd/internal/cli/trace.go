@@ -21,9 +21,9 @@ func newTrace() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "trace",
 		Short: "Show where slow acquires spend their time",
-		Long: `Receive traces like a collector, and show each slow acquire's steps and the lock's holders,
-here and on a web page, some seconds after it ends. Nothing is stored. Start agents with
-OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318.`,
+		Long: `Receive traces like a collector, and show each slow acquire's steps and who was in its way,
+here and on a web page, some seconds after it ends. Nothing is stored. Start agents and
+applications with OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318.`,
 		Example: `  raftlock trace
   raftlock trace --slower 2s`,
 		Args:              cobra.NoArgs,
@@ -38,8 +38,8 @@ OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318.`,
 				"raftlock: waiting for traces; start agents with OTEL_EXPORTER_OTLP_ENDPOINT=%s\n", server.Link(), shell.Quote("http://"+listener.Addr().String()))
 			ctx, done := interruptible(cmd.Context())
 			defer done()
-			err = server.Serve(ctx, func(acquire *spans.Span, behind string) error {
-				_, err := fmt.Fprint(cmd.OutOrStdout(), acquireText(acquire, behind))
+			err = server.Serve(ctx, func(acquire spans.Report) error {
+				_, err := fmt.Fprint(cmd.OutOrStdout(), acquireText(acquire))
 				return err
 			})
 			if err != nil {
@@ -50,15 +50,15 @@ OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318.`,
 			return exit(exitcode.Signal+int(by.signal), nil)
 		},
 	}
-	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:4318", "address for OTLP/HTTP and the web page")
+	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:4318", "address for OTLP over HTTP and gRPC, and for the web page")
 	durationVar(cmd.Flags(), &slower, "slower", "", 100*time.Millisecond, "only acquires slower than this")
 	return cmd
 }
 
 // acquireText describes an acquire, with a line for each step.
-func acquireText(acquire *spans.Span, behind string) string {
+func acquireText(acquire spans.Report) string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "%s  %s\n", time.Unix(0, int64(acquire.GetEndTimeUnixNano())).Format(time.TimeOnly), plain(acquire.Summary(behind)))
+	fmt.Fprintf(&text, "%s  %s\n", acquire.Ended.Format(time.TimeOnly), plain(acquire.Summary()))
 	for _, line := range acquire.Lines() {
 		text.WriteString(plain(line) + "\n")
 	}
