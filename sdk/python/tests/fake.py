@@ -218,10 +218,8 @@ class FakeAgent:
         self.check(len(m.ack_above) <= 1024, f"{len(m.ack_above)} acknowledged above the mark")
         self.mark = max(self.mark, m.ack_mark)
         for seq, r in self.seqs.items():
-            if seq <= m.ack_mark or seq in m.ack_above:
-                self.check(
-                    r.delivered or r.kind == "resume", f"{r.kind} {seq} acknowledged without an answer"
-                )
+            if not r.delivered and (seq <= m.ack_mark or seq in m.ack_above):
+                self.check(r.kind == "resume", f"{r.kind} {seq} acknowledged without an answer")
 
     # What the agent does with requests.
 
@@ -342,7 +340,7 @@ class FakeAgent:
 
     def leave(self, seq: int, reason: int) -> None:
         """End a hold or a wait, grant the lock to the next waiter, and tell the client."""
-        for name in sorted(self.locks):
+        for name in sorted(name for name, lock in self.locks.items() if lock.holder == seq or seq in lock.queue):
             lock = self.locks[name]
             lock.queue = [q for q in lock.queue if q != seq]
             if lock.holder == seq:
