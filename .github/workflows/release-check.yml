@@ -12,9 +12,26 @@ permissions:
   contents: read
 
 jobs:
-  linux:
+  list:
     runs-on: ubuntu-latest
-    timeout-minutes: 300
+    outputs:
+      names: ${{ steps.read.outputs.names }}
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - id: read
+        run: awk '/^step release / && $3 != "install" { print $3 }' tests/steps.sh | jq -Rrn '"names=\([inputs])"' >>"$GITHUB_OUTPUT"
+
+  # Together, the steps would outlast a job's limit.
+  linux:
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        step: ${{ fromJSON(needs.list.outputs.names) }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 210 # above the limits of install and the longest step
     container:
       image: golang:1.27-bookworm
       options: --privileged --init # tests create namespaces, and their orphans have to be reaped
@@ -23,12 +40,14 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/install
-      - run: make release-check
+      - run: make release-check STEPS="install $STEP"
+        env:
+          STEP: ${{ matrix.step }}
       - name: Keep the logs, and the inputs that fuzzing has found
         if: failure()
         uses: actions/upload-artifact@v7
         with:
-          name: findings
+          name: findings-${{ matrix.step }}
           include-hidden-files: true
           path: |
             .bin/release-steps
