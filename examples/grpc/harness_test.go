@@ -47,9 +47,8 @@ var clients = map[string]func(*testing.T) []string{
 var generateStubs sync.Once
 
 func pythonCommand(t *testing.T) []string {
-	python, _ := devagent.Python(t, root)
-	// Without cached bytecode, each start would compile gRPC again.
-	command := []string{"env", "PYTHONPATH=" + bin, "PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX=" + bin, python, "lock.py"}
+	python, env := devagent.Python(t, root)
+	command := slices.Concat([]string{"env"}, env, []string{"PYTHONPATH=" + bin, python, "lock.py"})
 	generateStubs.Do(func() {
 		protos, _ := filepath.Glob(root + "/api/raftlock/v1/*.proto")
 		args := []string{"-m", "grpc_tools.protoc", "-I", root, "--python_out", bin, "--grpc_python_out", bin}

@@ -46,11 +46,10 @@ type site struct {
 	pg, maria store
 	agent     *devagent.Agent
 	env       []string
-	pycache   string // the directory for Python's bytecode
 }
 
 func startSite(t *testing.T) site {
-	s := site{pg: startPostgres(t), maria: startMySQL(t), agent: devagent.Start(t, bin), pycache: t.TempDir()}
+	s := site{pg: startPostgres(t), maria: startMySQL(t), agent: devagent.Start(t, bin)}
 	s.maria.asAdmin().connect(t).run("CREATE DATABASE shop; GRANT ALL ON shop.* TO app@localhost; CREATE TABLE shop.reports (line TEXT, id INT PRIMARY KEY);")
 	s.maria.Client[len(s.maria.Client)-1] = "shop"
 	tree, err := filepath.Abs(root)
@@ -209,15 +208,14 @@ func (p *project) needsFile(path, missing string) {
 	}
 }
 
-// usePython lets Python keep the libraries' bytecode. Otherwise each program would compile them for seconds.
 func (p *project) usePython() {
 	python, env := devagent.Python(p.t, root)
-	p.env = append(append(p.env, env...), "PYTHON="+python, "PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX="+p.pycache)
+	p.env = append(append(p.env, env...), "PYTHON="+python)
 	// A file takes the place of the project's own bytecode, because Python can miss a change within the same second.
 	dir, err := filepath.EvalSymlinks(p.dir)
 	must(p.t, err)
-	own := filepath.Join(p.pycache, dir)
-	must(p.t, os.MkdirAll(filepath.Dir(own), 0o700))
+	own := filepath.Join(devagent.Bytecode(p.t, root), dir)
+	must(p.t, os.MkdirAll(filepath.Dir(own), 0o755))
 	must(p.t, os.WriteFile(own, nil, 0o600))
 }
 

@@ -30,7 +30,7 @@ func TestAgentFollowsTheFile(t *testing.T) {
 	cmd := exec.Command(os.Getenv("RAFTLOCK_SCHEMATHESIS"), "--config-file", filepath.Join(testdata, "schemathesis.toml"),
 		"run", filepath.Join(root, "docs/openapi.yaml"), "--url", "http://"+a.HTTP)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), os.Stdout, os.Stderr
-	cmd.Env = append(os.Environ(), "SCHEMATHESIS_HOOKS="+filepath.Join(testdata, "hooks.py"), "no_proxy=*", "PYTHONDONTWRITEBYTECODE=1")
+	cmd.Env = append(os.Environ(), "SCHEMATHESIS_HOOKS="+filepath.Join(testdata, "hooks.py"), "no_proxy=*")
 	if err := cmd.Run(); err != nil {
 		t.Fatal(err)
 	}
