@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftlock/raftlock/agent/daemon/datadir"
 	"github.com/raftlock/raftlock/agent/daemon/options"
+	"github.com/raftlock/raftlock/cmd/internal/listener"
 	"github.com/raftlock/raftlock/internal/shell"
 )
 
@@ -109,7 +110,7 @@ func alreadyRunning(err error, opt options.Options) error {
 	text := fmt.Sprintf("an agent started with --dev is running already. To use it:\n\n"+
 		"  export RAFTLOCK_SOCKET=%s\n  export RAFTLOCK_ADMIN_SOCKET=%s\n  %s status\n\n"+
 		"To start another one beside it, give it its own directory: --dev-dir DIR", shell.Quote(opt.Socket), shell.Quote(opt.AdminSocket), raftlockPath())
-	if pid, err := listenerPID(opt.Socket); err == nil {
+	if pid := listener.PID(opt.Socket); pid != 0 {
 		text += fmt.Sprintf("\nTo stop it: kill %d", pid)
 	}
 	return errors.New(text)

@@ -1,9 +1,11 @@
-package demo
+//go:build linux && !portable
+
+package listener
 
 import "golang.org/x/sys/unix"
 
-// listenerPID returns the id of the process that listens on a Unix socket, or 0 if none does.
-func listenerPID(path string) int {
+// PID returns the id of the process that listens on a Unix socket, or 0 if none does.
+func PID(path string) int {
 	socket, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return 0
