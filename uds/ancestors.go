@@ -1,5 +1,7 @@
 package uds
 
+import "github.com/raftlock/raftlock/internal/procstat"
+
 // ancestorsMax limits the reads of /proc for one call of Ancestors.
 const ancestorsMax = 1024
 
@@ -39,8 +41,6 @@ func (k *Kernel) readParent(pid int32) (parent int32, startTicks uint64) {
 	if err != nil {
 		return 0, 0
 	}
-	if _, startTicks, err = parseStat(line); err != nil {
-		return 0, 0
-	}
-	return parseParent(line), startTicks
+	stat, _ := procstat.Parse(line)
+	return int32(stat.Parent), stat.StartTicks
 }

@@ -3,20 +3,18 @@
 package uds
 
 import (
-	"bytes"
+	"cmp"
 	"os"
+
+	"github.com/raftlock/raftlock/internal/procstat"
 )
 
 // lookUp stands in for the sysctl of macOS.
 func lookUp(pid int32) (p process, err error) {
 	line, err := os.ReadFile(procPath(pid, "stat"))
-	if err == nil {
-		p.command, p.started, err = parseStat(line)
+	stat, ok := procstat.Parse(line)
+	if !ok {
+		return p, cmp.Or(err, os.ErrInvalid)
 	}
-	if err == nil {
-		const state, threads = 0, 17
-		fields := bytes.Fields(line[bytes.LastIndexByte(line, ')')+1:])
-		p.zombie = string(fields[state]) == "Z" && string(fields[threads]) == "1"
-	}
-	return p, err
+	return process{command: stat.Command, started: stat.StartTicks, zombie: stat.Exited}, nil
 }

@@ -83,7 +83,7 @@ func (p *Process) pollStat(ctx context.Context) {
 	stat := make([]byte, 4096)
 	for {
 		n, err := p.file.ReadAt(stat, 0)
-		if d, _ := parseStat(string(stat[:n])); d.exited || errors.Is(err, unix.ESRCH) {
+		if d, _ := parseStat(stat[:n]); d.exited || errors.Is(err, unix.ESRCH) {
 			return
 		}
 		if !sleep.For(ctx, statPoll) {

@@ -1,4 +1,4 @@
-package uds
+package procstat
 
 import (
 	"fmt"
@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestParseStat(t *testing.T) {
+func TestParse(t *testing.T) {
 	const rest = " S 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 123456 99 98"
 	table := []struct {
 		name, line string
@@ -27,9 +27,9 @@ func TestParseStat(t *testing.T) {
 	}
 	for _, row := range table {
 		t.Run(row.name, func(t *testing.T) {
-			_, got, err := parseStat([]byte(row.line))
-			if (err == nil) != (row.want != 0) || got != row.want {
-				t.Errorf("%d, %v", got, err)
+			got, ok := Parse([]byte(row.line))
+			if ok != (row.want != 0) || got.StartTicks != row.want {
+				t.Errorf("%+v, %v", got, ok)
 			}
 		})
 	}
@@ -37,22 +37,21 @@ func TestParseStat(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if name, ticks, err := parseStat(own); err != nil || ticks == 0 || name == "" {
-		t.Errorf("of this process: %q, %d, %v", name, ticks, err)
+	if got, ok := Parse(own); !ok || got.StartTicks == 0 || got.Command == "" {
+		t.Errorf("of this process: %+v, %v", got, ok)
 	}
 }
 
-// FuzzParseStat checks that no line causes a panic, and that the name and the start time of a
-// process are found, whatever its name is.
-func FuzzParseStat(f *testing.F) {
-	for _, name := range []string{"sleep", "tmux: server", ")", "(", ") (", "a) S 1 2", "\n", "", "\x00\xff"} {
+// FuzzParse checks that no line causes a panic, and that a process cannot hide by choosing a special name.
+func FuzzParse(f *testing.F) {
+	for _, name := range []string{"sleep", "tmux: server", ")", "(", ") (", "a) S 1 2", ") Z 1 99 1 0", "\n", "", "\x00\xff"} {
 		f.Add([]byte(name), uint64(123456))
 	}
 	f.Fuzz(func(t *testing.T, name []byte, ticks uint64) {
-		_, _, _ = parseStat(name)
+		_, _ = Parse(name)
 		line := fmt.Appendf(nil, "7 (%s) S 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 %d 5 6\n", name, ticks)
-		if command, got, err := parseStat(line); err != nil || got != ticks || command != string(name) {
-			t.Fatalf("of %q: %q, %d, %v", line, command, got, err)
+		if got, ok := Parse(line); !ok || got != (Stat{PID: 7, Parent: 1, Group: 2, Session: 3, Command: string(name), StartTicks: ticks}) {
+			t.Fatalf("of %q: %+v, %v", line, got, ok)
 		}
 	})
 }
