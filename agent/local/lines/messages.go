@@ -2,8 +2,10 @@ package lines
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"reflect"
@@ -147,12 +149,15 @@ func decodeRequest(line []byte, m any) error {
 	return decode(line, m)
 }
 
-// decode decodes a whole message. It refuses half of a surrogate pair, which encoding/json replaces by
-// U+FFFD, so that two names would become one lock.
+// wholeCharacters is like strictDecoder, but refuses half of a surrogate pair. Replacing that by U+FFFD could turn
+// two names into one lock. Duplicate field names and other capitals are accepted.
+var wholeCharacters = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.RejectUnknownMembers(true), jsontext.AllowInvalidUTF8(false))
+
+// decode decodes a whole message, whose line decodeHead has accepted.
 func decode(line []byte, m any) error {
-	err := strictDecoder(line).Decode(m)
-	if err == nil && bytes.Contains(line, []byte(`\u`)) && !jsontext.Value(line).IsValid(jsontext.AllowDuplicateNames(true)) {
-		return errors.New("the message has half of a surrogate pair: send whole characters")
+	err := jsonv2.Unmarshal(line, m, wholeCharacters)
+	if _, ok := errors.AsType[*json.SyntaxError](err); ok { // only a surrogate can cause it; a wrong field is reported first
+		err = cmp.Or(strictDecoder(line).Decode(m), errors.New("the message has half of a surrogate pair: send whole characters"))
 	}
 	return explain(err)
 }
