@@ -329,7 +329,7 @@ var (
 	CAExpired = CAExpires.or("{certificate} {error}", "")
 )
 
-// What the leader finds, and what it plans.
+// What the leader finds, and what it plans. The words for {state} and {when} are in agent/cluster/roles/plan_outlook.go.
 var (
 	VoterReplaced = row(Row{
 		Code: "voter_replaced", Severity: Outlook, Manual: "docs/hosts.md#replace-or-remove-a-host",

@@ -7,14 +7,14 @@ import (
 	"github.com/raftlock/raftlock/internal/finding"
 )
 
-// noticed is how long a server is away before Outlook mentions it.
-const noticed = 10 * time.Second
+// mentionAfter is how long a server is away before Outlook mentions it.
+const mentionAfter = 10 * time.Second
 
 // Outlook returns the coming changes of voters, what blocks them, and the risks that remain afterwards.
 func Outlook(s Situation) (found finding.List) {
 	s = s.sorted()
 	for i := range s.Servers {
-		if v := &s.Servers[i]; v.Away < noticed {
+		if v := &s.Servers[i]; v.Away < mentionAfter {
 			v.Away = 0
 		}
 	}
@@ -116,7 +116,8 @@ func (s Situation) wanted() string {
 // because says why the server will be replaced or removed.
 func (s Situation) because(v Server) string { return v.Name + " " + s.state(v) }
 
-// state is because without the server's name. A leader counts all times from its election at most.
+// state says what is wrong with a server, in words that follow its name, such as "is being drained".
+// The times are "at least", because a leader does not know what happened before its election.
 func (s Situation) state(v Server) string {
 	switch {
 	case v.Lost:

@@ -98,7 +98,7 @@ func TestPlainIsReckonedFromItsFirstSending(t *testing.T) {
 	})
 }
 
-// A wait asks again when it is stirred. The holder deadline counts from the request that was
+// A wait asks again when it has changed. The holder deadline counts from the request that was
 // granted.
 func TestPlainWaitIsGranted(t *testing.T) {
 	withCluster(t, func(t *testing.T, s *cluster) {

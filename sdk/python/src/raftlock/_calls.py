@@ -142,8 +142,8 @@ class Calls:
     ) -> PlainLock:
         """Renew a lock that was taken by acquire, and return its new deadline.
 
-        Pass the lock's token, and for a shared lock also its owner. An owner that acquire has made needs
-        no token. Without a ttl the lock keeps its TTL.
+        Pass the lock's token, and for a shared lock also its owner. If you let acquire choose the owner,
+        that owner alone is enough. Without a ttl the lock keeps its TTL.
 
         Raises NotHeldError, NotOwnerError or StaleTokenError if the lock is not held any more. The error is
         then also a LostError.
