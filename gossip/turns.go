@@ -12,8 +12,8 @@ import (
 // Each join transfers the whole pool. So many agents with the same targets take turns at dialling a missing one, at
 // random, and its load does not grow with the pool.
 //
-// Danger: a seed that has lost its disk founds a second cluster unless somebody joins it within 3 s. The rate must
-// stay high enough for that, whatever happens to the pool.
+// Danger: with --join-only=false, a seed that has lost its disk founds a second cluster unless somebody joins it
+// within 3 s. The rate must stay high enough for that, whatever happens to the pool.
 const (
 	// smallPoolMax is the size up to which each agent dials for itself.
 	smallPoolMax = 90
