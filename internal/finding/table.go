@@ -115,7 +115,7 @@ var (
 	InitialMisnames = NoCluster.or("--initial names {listed}, and that agent's --name is {name}: write the same name in both, on every agent", "")
 	InitialDiffers  = NoCluster.or("--initial is {initial} on {name}, but differs on {other}: it must be the same on every agent (agents with other settings: {count})", "")
 	ExpectDiffers   = NoCluster.or("--expect is {theirs} on {other}, but {expect} on {name}: it must be the same on every agent (agents with other settings: {count})", "")
-	FoundsNone      = NoCluster.or("it founds none by itself",
+	FoundsNone      = NoCluster.or("this agent does not start a cluster by itself",
 		"run raftlock admin init only at a first start, or if no agent of the cluster survives: see docs/recover.md#no-agent-survives")
 	OtherJoinsOnly   = NoCluster.or("if this lasts, a first voter may have --join-only, with which it waits for raftlock admin init", "")
 	FirstVoterAbsent = NoCluster.or("no agent named {agents} is in view: it does not run, has another --name, or is out of reach", "")
