@@ -1,11 +1,13 @@
 package raftlock
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
 	"io"
 	"log/slog"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -148,8 +150,9 @@ func WithGrace(grace time.Duration) Option { return func(c *config) { c.grace = 
 func WithLeaseOnExit() Option { return func(c *config) { c.leaseOnExit = true } }
 
 // WithProgramName sets the name by which reads and traces show this program as a holder or waiter, such as
-// "checkout". The default is the environment variable OTEL_SERVICE_NAME, or else the base name of the
-// program's file. An empty name hides it. The name decides no access. The agent drops what is not printable,
+// "checkout". The default is the environment variable OTEL_SERVICE_NAME, else service.name in
+// OTEL_RESOURCE_ATTRIBUTES, else the base name of the program's file.
+// An empty name hides it. The name decides no access. The agent drops what is not printable,
 // and cuts the rest to 64 bytes.
 func WithProgramName(name string) Option {
 	name = strings.Clone(name)
@@ -158,7 +161,7 @@ func WithProgramName(name string) Option {
 
 // defaultProgramName does not use os.Args[0], which a parent can set to a whole command line.
 func defaultProgramName() string {
-	if name := os.Getenv("OTEL_SERVICE_NAME"); name != "" {
+	if name := cmp.Or(os.Getenv("OTEL_SERVICE_NAME"), serviceAttribute()); name != "" {
 		return name
 	}
 	path, err := os.Executable()
@@ -166,6 +169,17 @@ func defaultProgramName() string {
 		return ""
 	}
 	return filepath.Base(path)
+}
+
+// serviceAttribute returns the last service.name in OTEL_RESOURCE_ATTRIBUTES. A wrong escape leaves it undecoded.
+func serviceAttribute() (name string) {
+	for pair := range strings.SplitSeq(os.Getenv("OTEL_RESOURCE_ATTRIBUTES"), ",") {
+		if key, value, ok := strings.Cut(pair, "="); ok && strings.TrimSpace(key) == "service.name" {
+			name = strings.TrimSpace(value)
+		}
+	}
+	decoded, _ := url.PathUnescape(name) // empty after an error
+	return cmp.Or(decoded, name)
 }
 
 // WithRand replaces crypto/rand as the source of session ids, secrets and jitter. r must never give

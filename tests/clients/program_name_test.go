@@ -34,16 +34,21 @@ public class Job {
 }`
 )
 
+// longPackage leaves no room for a module's or class's own name in the 64 bytes that the agent keeps.
+var longPackage = strings.Repeat("p", 62)
+
 // checkNames runs shell commands, and compares the name that each has printed. The command usual gives the name usualName.
 func checkNames(p project, usual, usualName string, names map[string]string) {
-	const profile = "unset OTEL_SERVICE_NAME; "
+	const profile = "unset OTEL_SERVICE_NAME OTEL_RESOURCE_ATTRIBUTES; "
 	names[usual] = usualName
 	for variables, name := range map[string]string{
-		"OTEL_SERVICE_NAME=":                                      usualName,
-		"OTEL_SERVICE_NAME=checkout":                              "checkout",
-		"OTEL_SERVICE_NAME=checkout OPTION=billing":               "billing",
-		"OTEL_SERVICE_NAME=checkout OPTION=":                      "",
-		`OTEL_SERVICE_NAME=$'a\e\n"'$(printf %0100000d 0)$'\xff'`: `a"` + strings.Repeat("0", 62),
+		"OTEL_SERVICE_NAME= OTEL_RESOURCE_ATTRIBUTES=my.service.name=a,service.namespace=b,c=service.name=d": usualName,
+		"OTEL_SERVICE_NAME=checkout OTEL_RESOURCE_ATTRIBUTES=service.name=other":                             "checkout",
+		"OTEL_RESOURCE_ATTRIBUTES='service.name=old, service.name = %41%2C%20a+b=c ,service.name'":           "A, a+b=c",
+		"OTEL_SERVICE_NAME= OTEL_RESOURCE_ATTRIBUTES=team=shop,service.name=100%":                            "100%",
+		"OTEL_SERVICE_NAME=checkout OPTION=billing":                                                          "billing",
+		"OTEL_SERVICE_NAME=checkout OPTION=":                                                                 "",
+		`OTEL_SERVICE_NAME=$'a\e\n"'$(printf %0100000d 0)$'\xff'`:                                            `a"` + strings.Repeat("0", 62),
 	} {
 		names[variables+" "+usual] = name
 	}
@@ -73,11 +78,13 @@ func TestPythonProgramName(t *testing.T) {
 	} {
 		p.write(file, namedPython+start+"\n")
 	}
+	p.write(longPackage+"/worker.py", namedPython+"main()\n")
 	py := strings.Join(env, " ") + " " + python
 	checkNames(p, py+" 'my bin/job.py' secret", "job.py", map[string]string{
 		py + " 'my bin/gunicorn' secret":         "gunicorn",
 		py + " -m pkg secret":                    "pkg",
 		py + " -m pkg.worker secret":             "pkg.worker",
+		py + " -m " + longPackage + ".worker":    "worker",
 		py + " -m early secret":                  "python", // Python has not found the module yet
 		py + " pkg/ secret":                      "pkg",
 		py + " shifts.py secret":                 "shifts.py",
@@ -116,11 +123,13 @@ func TestJavaProgramName(t *testing.T) {
 	needsMaven(t)
 	p := newProject(t, t.TempDir())
 	p.write("Job.java", namedJava)
+	p.write("long/Job.java", strings.Replace(namedJava, "shop", longPackage, 1))
 	must(t, os.CopyFS(filepath.Join(p.dir, "classes"), os.DirFS(filepath.Join(root, "sdk", "java", "target", "classes"))))
-	p.run("javac", "-J-XX:TieredStopAtLevel=1", "-cp", "classes", "-d", "classes", "Job.java")
+	p.run("javac", "-J-XX:TieredStopAtLevel=1", "-cp", "classes", "-d", "classes", "Job.java", "long/Job.java")
 	p.run("jar", "--create", "--file", "my lib/my job.jar", "--main-class", "shop.Job", "-C", "classes", ".")
 	const java = "java " + noPerfData + " -XX:TieredStopAtLevel=1 "
 	checkNames(p, java+"-cp classes shop.Job /secret.jar", "shop.Job", map[string]string{
+		java + "-cp classes " + longPackage + ".Job":                                                     "Job",
 		java + "-jar my*/*.jar /secret.jar":                                                              "my job.jar",
 		java + "-cp my*/*.jar shop.Job /secret.jar":                                                      "shop.Job",
 		java + "-p my*/*.jar -m my.job/shop.Job /secret.jar":                                             "shop.Job",

@@ -10,7 +10,10 @@ export interface ClientOptions {
   ttlMs?: number;
   /** How long close() waits for work and for unlocks. The default is 5000. */
   graceMs?: number;
-  /** Shown as the command of this client's locks. Default: OTEL_SERVICE_NAME, else the script's name. '' hides it. */
+  /**
+   * Shown as the command of this client's locks. '' hides it.
+   * Default: OTEL_SERVICE_NAME, else service.name in OTEL_RESOURCE_ATTRIBUTES, else the script's name.
+   */
   programName?: string;
 }
 
