@@ -2,6 +2,8 @@ package contract
 
 import (
 	"fmt"
+	"os"
+	"regexp"
 	"strings"
 	"time"
 
@@ -72,8 +74,9 @@ func (t *waitTrial) expectHolderNamed() {
 		}
 		token, err := lock.Token()
 		must(t, err)
-		if _, message := t.lastTimeout(lock.Name()); !strings.Contains(message, fmt.Sprintf("with token %d", token)) {
-			t.Errorf("%s: %q does not name the holder with token %d", lock.Name(), message, token)
+		want := fmt.Sprintf(`"rival" \(pid %d\) of "uid:\d+@[^"]+" with token %d in exclusive mode`, os.Getpid(), token)
+		if _, message := t.lastTimeout(lock.Name()); !regexp.MustCompile(want).MatchString(message) {
+			t.Errorf("%s: %q does not name the holder as %s", lock.Name(), message, want)
 		}
 	}
 }

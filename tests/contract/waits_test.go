@@ -187,7 +187,7 @@ func (t *waitTrial) startVoters() (leader, local, third *devagent.Member) {
 // connect starts the rival and the waiter, each with its socket.
 func (t *waitTrial) connect(rival, waiter string, ttl time.Duration) {
 	var err error
-	t.rivalClient, err = raftlock.NewClient(raftlock.WithSocket(rival), raftlock.WithTTL(never),
+	t.rivalClient, err = raftlock.NewClient(raftlock.WithSocket(rival), raftlock.WithTTL(never), raftlock.WithProgramName("rival"),
 		raftlock.WithLogger(slog.New(slog.DiscardHandler)))
 	must(t, err)
 	t.Cleanup(func() { _ = t.rivalClient.Close() })

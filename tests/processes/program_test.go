@@ -3,6 +3,7 @@ package processes
 import (
 	"bufio"
 	"cmp"
+	"context"
 	"fmt"
 	"net"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
@@ -88,5 +90,52 @@ func TestHoldersHaveTheirProgramsNames(t *testing.T) {
 	}
 	if text := reader.types(t, "get", "program/option").exits(0); !strings.Contains(text, "\ncommand:  checkout\n") {
 		t.Errorf("get prints\n%s", text)
+	}
+}
+
+func TestLogHasOneNameForAProcess(t *testing.T) {
+	t.Parallel()
+	a := usual(t).agents[0]
+	a.takesAs(t, "one-name", raftlock.WithProgramName("shop"))
+	client, err := raftlock.NewClient(raftlock.WithSocket(a.Socket), raftlock.WithProgramName("shop"))
+	must(t, err)
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // only a slow acquire is logged
+	defer cancel()
+	if _, err := client.Lock(ctx, "one-name"); err == nil {
+		t.Fatal("the lock was granted twice")
+	}
+	until(t, formTime, "the wait is logged", func() error {
+		return a.hasLogged(fmt.Sprintf(" holder_pid=%d holder_command=shop ", os.Getpid()), fmt.Sprintf(" pid=%d command=shop ", os.Getpid()))
+	})
+}
+
+// Each way of asking for a busy lock names its holder in the same words, and so does the history.
+func TestBusyErrorsNameTheProgram(t *testing.T) {
+	t.Parallel()
+	c := usual(t)
+	a, other := c.agents[0], c.agents[1]
+	client, err := raftlock.NewClient(raftlock.WithSocket(other.Socket))
+	must(t, err)
+	defer client.Close()
+	for lock, program := range map[string]string{"busy/named": "checkout", "busy/hidden": ""} {
+		a.takesAs(t, lock, raftlock.WithProgramName(program))
+		l, err := a.get(lock)
+		must(t, err)
+		want := fmt.Sprintf("%q with token %d in exclusive mode", l.Owner, l.Token)
+		if program != "" {
+			want = fmt.Sprintf("%q (pid %d) of %s", program, os.Getpid(), want)
+		}
+		_, try := client.TryLock(t.Context(), lock)
+		_, plainTry := client.Acquire(t.Context(), raftlock.PlainAcquire{Lock: lock, Owner: "try"})
+		_, plainWait := client.Acquire(t.Context(), raftlock.PlainAcquire{Lock: lock, Owner: "wait", Wait: 100 * time.Millisecond})
+		for _, err := range []error{try, plainTry, plainWait} {
+			if text := fmt.Sprint(err); !strings.Contains(text, "by "+want) && !strings.Contains(text, ": "+want) {
+				t.Errorf("got %q, want the holder %s", text, want)
+			}
+		}
+		if rows := other.types(t, "history", lock).exits(0); !strings.Contains(rows, "still held  "+cmp.Or(program, "-")+"\n") {
+			t.Errorf("history prints\n%s", rows)
+		}
 	}
 }

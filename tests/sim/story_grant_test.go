@@ -74,7 +74,7 @@ func TestStoryNoReentry(t *testing.T) {
 		if _, err := a.Lock(ctx, "x"); !errors.Is(err, context.DeadlineExceeded) {
 			c.Fatal("the second goroutine got %v beside the first", err)
 		}
-		if _, err := a.TryLock(context.Background(), "x"); !errors.Is(err, raftlock.ErrHeld) || !strings.Contains(err.Error(), `lock "x": lock is held by "uid:`) {
+		if _, err := a.TryLock(context.Background(), "x"); !errors.Is(err, raftlock.ErrHeld) || !strings.Contains(err.Error(), `(pid 1000) of "uid:1000@f1" with token `) {
 			c.Fatal("try said %v", err)
 		}
 		got := c.queue(context.Background(), a, "x")

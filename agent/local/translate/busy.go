@@ -1,21 +1,18 @@
 package translate
 
 import (
-	"fmt"
-
 	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/fsm/command"
 	"github.com/raftlock/raftlock/internal/names"
 )
 
-// Holder describes the holder behind which the acquire with the answer f has queued, or for which it was refused.
-// It returns "" if f names none. Whoever may take a lock may also read its holder.
+// Holder describes the holder behind which the acquire with the answer f has queued, or returns "" if f names
+// none. A client adds the place in the queue. Whoever may take a lock may also read its holder.
 func Holder(f *linkpb.Proposed) string {
-	h := f.GetHeldBy()
-	if h.GetOwner() == "" {
+	if f.GetHeldBy().GetOwner() == "" {
 		return ""
 	}
-	return fmt.Sprintf("%s with token %d", names.Holder(h.Owner, h.Agent, f.HolderCommand, int(f.HolderPid)), h.Token)
+	return hold(f.HeldBy, f, 0)
 }
 
 // Held returns the error text for a try that r has refused. f is the answer that has r, or nil.
@@ -23,8 +20,12 @@ func Held(r *command.Result, f *linkpb.Proposed) string {
 	if len(r.Holder.GetSession()) == 0 { // the lock is only kept for its minimum time
 		return r.Detail
 	}
-	if f.GetHeldBy() == nil {
-		f = &linkpb.Proposed{HeldBy: r.Holder}
-	}
-	return "lock is held by " + Holder(f)
+	return "lock is held by " + hold(r.Holder, f, f.GetWaiters())
+}
+
+func hold(h *command.Holder, f *linkpb.Proposed, waiters uint64) string {
+	return names.Hold{
+		Owner: h.Owner, Agent: h.Agent, Command: f.GetHolderCommand(), PID: int(f.GetHolderPid()), Token: h.Token,
+		Shared: h.Mode == command.Mode_MODE_SHARED, Permit: h.Mode == command.Mode_MODE_PERMIT, Holders: f.GetHolders(), Waiters: waiters,
+	}.String()
 }

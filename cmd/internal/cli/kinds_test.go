@@ -188,11 +188,11 @@ func TestPeopleAreShown(t *testing.T) {
 		{"shared", "lock:     shared\nstate:    shared by 2\ntoken:    7\nttl:      30s\n" +
 			"holder:   ann on n1, token 7\nholder:   bob, token 7, on a host that does not respond; its lease ends in 7s, its process waits for $'other\\033', session ab\n" +
 			"waiters:  2\n       1: cid on n2, priority 5\n       2: dan\n" +
-			"queue:    \"cid\" is first in the queue and cannot share the lock with its holders; later callers wait behind it, unless their --priority is above 5\n"},
-		{"gpu", "lock:     gpu\nstate:    permits taken: 1\ntoken:    8\nttl:      30s\nholder:   ann on n1, token 8, permit 0, running\nwaiters:  0\n"},
-		{"nightly", "lock:     nightly\nstate:    used by nobody, but kept for 4m0s more (--hold-at-least), after ann on n1\ntoken:    9\nttl:      30s\nwaiters:  0\n"},
+			"queue:    \"cid\" is first in the queue and cannot share the lock with its holders; later callers wait behind it, unless their --priority is above 5\nmode:     shared\n"},
+		{"gpu", "lock:     gpu\nstate:    permits taken: 1\ntoken:    8\nttl:      30s\nholder:   ann on n1, token 8, permit 0, running\nwaiters:  0\nmode:     permit\n"},
+		{"nightly", "lock:     nightly\nstate:    used by nobody, but kept for 4m0s more (--hold-at-least), after ann on n1\ntoken:    9\nttl:      30s\nwaiters:  0\nmode:     exclusive\n"},
 		{"deploy", "lock:     deploy\nstate:    held by ann on n1\ntoken:    9\nttl:      30s\n" +
-			"process:  does not respond; its lease ends in 7s\nwaits:    for db, held by bob (this or another call of its process)\nwaiters:  1\n       1: cid, expected wait 40s\n"},
+			"process:  does not respond; its lease ends in 7s\nwaits:    for db, held by bob (this or another call of its process)\nwaiters:  1\n       1: cid, expected wait 40s\nmode:     exclusive\n"},
 	} {
 		if code, out, errs := typed("get", c.name, "--socket", socket); code != 0 || out != c.want {
 			t.Errorf("%d, %s\n%q, want\n%q", code, errs, out, c.want)
@@ -257,11 +257,11 @@ func TestWatch(t *testing.T) {
 	a.SetChanges(watched()...)
 	p := start(t, socket, "watch", "a/", "--pattern", "*x", "--after", "41-7")
 	for _, want := range []string{
-		"a: held by \"ann\" on \"n1\", token 7",
-		"a: \"ann\" on \"n1\" was asked to give it up",
-		"a: no longer held by \"ann\" on \"n1\", token 7 (RELEASED)",
-		"a: held by \"ann\" on \"n1\", token 7, permit 2",
-		"a: held by \"ann\" on \"n1\", token 7, shared",
+		"a: held by ann on n1, token 7",
+		"a: ann on n1 was asked to give it up",
+		"a: no longer held by ann on n1, token 7 (RELEASED)",
+		"a: held by ann on n1, token 7, permit 2",
+		"a: held by ann on n1, token 7, shared",
 		"some changes were missed; what is held now:",
 	} {
 		p.printsLine(want)

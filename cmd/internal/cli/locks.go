@@ -120,6 +120,9 @@ func printLock(w io.Writer, l raftlock.LockInfo) error {
 	for _, h := range l.HeldBy {
 		b.WriteString(plainLease(l, h))
 	}
+	if l.Held {
+		fmt.Fprintf(&b, "mode:     %s\n", names.Mode(l.Shared, l.Permit != nil))
+	}
 	for _, h := range l.HeldBy {
 		if h.Permits > 0 {
 			fmt.Fprintf(&b, "permits:  %d asked for by %s, token %d\n", h.Permits, plain(who(h.Owner, h.Session, h.Agent)), h.Token)

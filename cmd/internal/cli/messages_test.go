@@ -52,8 +52,16 @@ func TestGetTellsOfPlainHolds(t *testing.T) {
 		if err := printLock(&out, c.lock); err != nil {
 			t.Fatal(err)
 		}
-		if _, got, _ := strings.Cut(out.String(), "waiters:  0\n"); got != c.want {
-			t.Errorf("got\n%swant it to end with\n%s", &out, c.want)
+		want := c.want + "mode:     " + map[bool]string{false: "exclusive", true: "shared"}[c.lock.Shared] + "\n"
+		if _, got, _ := strings.Cut(out.String(), "waiters:  0\n"); got != want {
+			t.Errorf("got\n%swant it to end with\n%s", &out, want)
 		}
+	}
+}
+
+func TestWatchNamesTheProgram(t *testing.T) {
+	c := raftlock.Change{What: raftlock.Taken, Lock: "a", Owner: "uid:0@n1", Agent: "n1", Token: 7, PID: 12, Command: "billing"}
+	if got, want := changeText(c), "a: held by billing (pid 12) of uid:0@n1, token 7"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -215,8 +215,8 @@ func TestRunIsNotAcquired(t *testing.T) {
 		args []string
 		says string
 	}{
-		{"try", []string{"run", "--try", "a", "--", "echo", "started"}, `lock is held by "stranger" on "fake"; the command was not started`},
-		{"wait", []string{"run", "--wait", "1s", "a", "--", "echo", "started"}, `still held after 1s by "stranger" on "fake"; the command was not started`},
+		{"try", []string{"run", "--try", "a", "--", "echo", "started"}, `lock is held by "stranger" on "fake" with token 1 in exclusive mode; the command was not started`},
+		{"wait", []string{"run", "--wait", "1s", "a", "--", "echo", "started"}, `still held after 1s by "stranger" on "fake" with token 1 in exclusive mode; the command was not started`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -108,7 +108,7 @@ func TestRunTellsAPersonWhatItWaitsFor(t *testing.T) {
 set +m; trap : INT # or the shell would end with the command
 raftlock run a -- true
 echo "status $?"`)
-	tt.until(`waiting for "a": held by "stranger" on "fake" with token 1, 1 in the queue`)
+	tt.until(`waiting for "a": held by "stranger" on "fake" with token 1 in exclusive mode, 1 in the queue`)
 	tt.press(ctrlC)
 	tt.until("status 130")
 }

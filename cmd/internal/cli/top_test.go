@@ -50,7 +50,7 @@ deploy  uid:1000@web-1, does not respo..  3m10s  2: uid:1000@web-2, ann on web-2
 prices  shared by 3                       -      -
 
 LAST CHANGES
-11:59:55  prices: held by "ben" on "n1", token 42, shared
+11:59:55  prices: held by ben on n1, token 42, shared
 `
 	got := busy().frame(noon, 80, 24).text()
 	got = regexp.MustCompile(`(?m) +$`).ReplaceAllString(got, "") // the headings are bars
@@ -159,7 +159,7 @@ raftlock top
 echo "status $?"
 [ "$(stty -g)" = "$before" ] && echo "terminal as before"`)
 	tt.until(`$'\033[2Jevil'  stranger on fake`)
-	tt.until("a: \"ann\" on \"n1\" was asked to give it up")
+	tt.until("a: ann on n1 was asked to give it up")
 	if err := unix.IoctlSetWinsize(int(tt.keys.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: 12}); err != nil {
 		t.Fatal(err)
 	}

@@ -25,10 +25,9 @@ func TestLogsAreToldOfALongWait(t *testing.T) {
 			if asked++; asked == 1 {
 				return raftlock.LockInfo{}, errors.New("no leader")
 			}
-			return raftlock.LockInfo{Name: "a", Held: true, Owner: "uid:0@vm", Agent: "vm", Token: 7, Waiters: 2,
-				Metadata: map[string]string{"pid": "42", "command": "backup.sh"}}, nil
+			return raftlock.LockInfo{Name: "a", Held: true, Owner: "uid:0@vm", Agent: "vm", Token: 7, Waiters: 2, PID: 42, Command: "backup.sh"}, nil
 		})
-		const want = `raftlock: waiting for "a": held by "uid:0@vm" on "vm" (process "42", "backup.sh") with token 7, 2 in the queue` + "\n"
+		const want = `raftlock: waiting for "a": held by "backup.sh" (pid 42) of "uid:0@vm" with token 7 in exclusive mode, 2 in the queue` + "\n"
 		took := time.Since(began)
 		log.Close()
 		if out.String() != want || took != 2*logNoticeAfter {

@@ -90,8 +90,11 @@ func reportHolder(ctx context.Context, to *console.Log, terms Terms, get func(co
 		info, err := get(reading)
 		cancel()
 		if err == nil && info.Held && ctx.Err() == nil {
-			how := cmp.Or(console.KeptText(info), BlockedText(info, terms), fmt.Sprintf("held by %s with token %d", holderOf(info), info.Token))
-			printMessage(to, "waiting for %q: %s, %d in the queue", info.Name, how, info.Waiters)
+			how := "held by " + holderOf(info)
+			if why := cmp.Or(console.KeptText(info), BlockedText(info, terms)); why != "" {
+				how = fmt.Sprintf("%s, %d in the queue", why, info.Waiters)
+			}
+			printMessage(to, "waiting for %q: %s", info.Name, how)
 			return
 		}
 		pause = logNoticeAfter // watchObstacle reports everything else

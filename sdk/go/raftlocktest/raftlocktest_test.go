@@ -213,7 +213,7 @@ func TestWaitThatIsGivenUpNamesTheHolder(t *testing.T) {
 	}
 	expect(t, err, context.DeadlineExceeded)
 	expect(t, err, raftlock.ErrCancelled)
-	if want := fmt.Sprintf(`somebody else holds it ("backup" with token %d, when the wait began)`, held.Token); !strings.Contains(err.Error(), want) {
+	if want := fmt.Sprintf(`somebody else holds it ("backup" with token %d in exclusive mode, when the wait began)`, held.Token); !strings.Contains(err.Error(), want) {
 		t.Errorf("got %q, want %q in it", err, want)
 	}
 }

@@ -25,8 +25,8 @@ export async function acquire(session: Session, name: string, options: LockOptio
 
   const giveUp = (reason: string, what: string) => request.token || session.release(request, reason, what);
   const timeOut = () => {
-    const busy = !session.trouble && own.inTheWay(options.permits) ? 'this process holds it' : whyQueued(request);
-    const cause = [session.trouble, busy].filter(Boolean).join('; ');
+    const first = session.trouble || (own.inTheWay(options.permits) && 'this process holds it');
+    const cause = [first, whyQueued(request)].filter(Boolean).join('; ');
     giveUp('TIMEOUT', `not granted in ${timeoutMs} ms${cause && `: ${cause}`}`);
   };
   if (timeoutMs) request.timeoutAt = monotonic() + timeoutMs;

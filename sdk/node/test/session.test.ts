@@ -43,7 +43,10 @@ test('it pings between chunks of work that no timer separates, and does not spin
   let turns = 0;
   const count = () => ++turns < 1000 && setImmediate(count).unref();
   count();
-  await assert.rejects(client.lock('chunks', { timeoutMs: 300 }), /not granted in 300 ms: this process holds it/);
+  await assert.rejects(
+    client.lock('chunks', { timeoutMs: 300 }),
+    /not granted in 300 ms: this process holds it; it was held by .* mode.* when the wait began/,
+  );
   assert.ok(turns < 100, `the event loop turned ${turns} times`);
 });
 

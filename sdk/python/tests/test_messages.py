@@ -1,6 +1,7 @@
 """Errors say which lock, who has it, and why it was lost."""
 
 import asyncio
+import re
 import signal
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -29,7 +30,8 @@ def test_an_agent_that_names_no_holder():
 def test_a_timeout_says_which_thread_holds_the_lock(client):
     with client.lock("said/own", timeout=30), ThreadPoolExecutor(1) as pool:
         said = str(pool.submit(client.lock, "said/own", timeout=0, reentrant=True).exception())
-        assert said == "timed out: lock 'said/own' is held by another thread of this client"
+        own = "timed out: lock 'said/own' is held by another thread of this client"
+        assert re.fullmatch(own + r" with token \d+ in exclusive mode", said)
         with pytest.raises(raftlock.WaitTimeout, match=r"in this thread .*reentrant=True"):
             client.lock("said/own", timeout=0)
         with pytest.raises(raftlock.WaitTimeout, match="'said/own' is held by this client"):
@@ -51,7 +53,7 @@ def test_a_timeout_in_a_coroutine_advises_only_the_async_client(client):
 def test_a_timeout_says_that_another_task_holds_the_lock(agent):
     async def main():
         async with raftlock.AsyncClient(agent.socket) as aio, aio.lock("said/task", timeout=30):
-            with pytest.raises(raftlock.WaitTimeout, match=r"another task of this client$"):
+            with pytest.raises(raftlock.WaitTimeout, match=r"another task of this client with token"):
                 await asyncio.create_task(aio.lock("said/task", timeout=0, reentrant=True))
 
     asyncio.run(main())

@@ -130,9 +130,13 @@ def test_a_timeout_names_the_holder(agent, client):
             with pytest.raises(raftlock.WaitTimeout) as err:
                 client.lock("named", timeout=timeout)
             holder = client.get("named").holder
-            said = f"timed out: lock 'named' is held by {holder.owner}, with token {held.token}"
+            name = f'"{holder.command}" (pid {holder.pid}) of "{holder.owner}"'
+            said = f"timed out: lock 'named' is held by {name} with token {held.token} in exclusive mode"
             assert str(err.value) == said
             assert str(pickle.loads(pickle.dumps(err.value))) == said
+        with pytest.raises(raftlock.HeldError) as refused:  # these words are the agent's
+            client.try_lock("named")
+        assert str(refused.value).endswith(said.removeprefix("timed out: lock 'named'"))
         with pytest.raises(raftlock.WaitTimeout, match="held by this client itself"):
             other.lock("named", timeout=0)
 
