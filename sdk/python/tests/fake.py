@@ -340,7 +340,8 @@ class FakeAgent:
 
     def leave(self, seq: int, reason: int) -> None:
         """End a hold or a wait, grant the lock to the next waiter, and tell the client."""
-        for name in sorted(name for name, lock in self.locks.items() if lock.holder == seq or seq in lock.queue):
+        names = [name for name, lock in self.locks.items() if lock.holder == seq or seq in lock.queue]
+        for name in sorted(names):
             lock = self.locks[name]
             lock.queue = [q for q in lock.queue if q != seq]
             if lock.holder == seq:
