@@ -15,8 +15,9 @@ import (
 type queueRecord struct {
 	lock  string
 	since time.Duration
-	began map[fsm.RequestID]time.Duration // the present holds that began after since
-	ends  uint64                          // how many holds have ended
+	holds int                             // how many holds there are
+	began map[fsm.RequestID]time.Duration // those of them that began after since
+	ends  uint64                          // how many holds have ended, except in the entry that granted them
 	// longest has each ended hold that no later one matches in length, oldest first. No other can
 	// have taken the longest part of a wait.
 	longest []timedHold
@@ -52,11 +53,15 @@ type waitBeginning struct {
 
 func newQueueRecord(s *fsm.State, lock string, now time.Duration) *queueRecord {
 	q := &queueRecord{lock: lock, since: now, keptAt: now, began: make(map[fsm.RequestID]time.Duration)}
-	for hold := range s.Holds(lock) {
-		if hold.Kind == fsm.ChangeKept {
-			q.keeping++
+	info, _ := s.Peek().GetOne(lock, 0, "")
+	if info.Holder.GetMode() != command.Mode_MODE_SHARED { // readers can be thousands, and have no minimum time
+		for hold := range s.Holds(lock) {
+			if hold.Kind == fsm.ChangeKept {
+				q.keeping++
+			}
 		}
 	}
+	q.holds = int(info.Holders) - q.keeping
 	return q
 }
 
@@ -70,13 +75,17 @@ func (q *queueRecord) note(c *fsm.Change, trace *linkpb.Trace, now time.Duration
 	switch {
 	case c.Kind == fsm.ChangeTaken:
 		q.began[c.Request()] = now
+		q.holds++
 	case endsHold(c):
 		h := timedHold{*c, trace, max(q.began[c.Request()], q.since), now}
 		for len(q.longest) > 0 && q.longest[len(q.longest)-1].length() <= h.length() {
 			q.longest = q.longest[:len(q.longest)-1]
 		}
-		q.longest, q.ends = append(q.longest, h), q.ends+1
+		if q.longest = append(q.longest, h); h.from < now { // else it was in nobody's way, and may be the wait's own
+			q.ends++
+		}
 		delete(q.began, c.Request())
+		q.holds--
 		if c.Kind == fsm.ChangeKept {
 			q.keeping++
 		}
@@ -96,20 +105,28 @@ func (q *queueRecord) begin(now time.Duration) waitBeginning {
 	return waitBeginning{seen: true, at: now, kept: q.keptUntil(now), ends: q.ends}
 }
 
-// presentAfter looks at the lock's holds once for each entry, however many waits that ends.
+// presentAfter looks for the oldest hold once for each entry, however many waits that ends.
 func (q *queueRecord) presentAfter(s *fsm.State, index uint64, now time.Duration) *presentHolds {
 	p := &q.present
 	if p.index == index {
 		return p
 	}
 	*p = presentHolds{index: index, oldest: timedHold{from: now, to: now}}
-	for hold := range s.Holds(q.lock) {
-		from := max(q.began[hold.Request()], q.since)
-		if hold.Kind == fsm.ChangeKept || from == now {
-			continue
+	if older := q.holds - len(q.began); older > 0 && q.since < now {
+		p.count, p.oldest.from = uint64(older), q.since
+	}
+	for _, from := range q.began {
+		if from < now {
+			p.count, p.oldest.from = p.count+1, min(p.oldest.from, from)
 		}
-		if p.count++; from < p.oldest.from {
-			p.oldest.Change, p.oldest.from = hold, from
+	}
+	if p.count == 0 {
+		return p
+	}
+	for hold := range s.Holds(q.lock) {
+		if hold.Kind != fsm.ChangeKept && max(q.began[hold.Request()], q.since) == p.oldest.from {
+			p.oldest.Change = hold
+			break
 		}
 	}
 	return p
