@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlock/raftlock/agent/link/linkpb"
 	"github.com/raftlock/raftlock/agent/local/audit"
 	"github.com/raftlock/raftlock/internal/telemetry/measure"
 )
@@ -53,6 +54,25 @@ func TestAnOutageCountsAsWaitIfTheLockIsStillTakenAfterIt(t *testing.T) {
 		timeline.End(measure.Granted, now, func() Subject { return Subject{Lock: "x"} })
 		if want := c.want + " unknown_for=" + now.String() + " position=3 mode=permit\n"; !strings.HasSuffix(out.String(), want) {
 			t.Errorf("%s: got %swant %s", c.name, &out, want)
+		}
+	}
+}
+
+// A wait from 1s to 6s is granted. Its line is written after a renewal of 2s, which is no part of the wait.
+func TestTheLineSaysWhatTheAccountDoesNotCover(t *testing.T) {
+	for want, account := range map[string]*linkpb.Account{
+		"holders=1 position=1":                   {Holders: 1, SeenNanos: 4.9e9},
+		"holders=1 unknown_for=4s position=1":    {Holders: 1, SeenNanos: 1e9},
+		"holders=1 unknown_for=100ms position=1": {Holders: 1, SeenNanos: 4.9e9, Partial: true},
+	} {
+		var out bytes.Buffer
+		timeline := New(slog.New(slog.NewTextHandler(&out, nil)), 0).Begin(nil, time.Second)
+		timeline.Queued(1, "exclusive", time.Second)
+		timeline.Granted(account)
+		timeline.Enter(Renew, 6*time.Second)
+		timeline.End(measure.Granted, 8*time.Second, func() Subject { return Subject{Lock: "x"} })
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("got %swant %s", &out, want)
 		}
 	}
 }

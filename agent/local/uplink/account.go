@@ -27,12 +27,17 @@ func FirstHolder(f *linkpb.Proposed) *linkpb.Account {
 	return a
 }
 
-// unknown returns the time at the beginning of a wait that its account does not cover.
+// gapMin is how much longer than a whole account a wait may be, because messages take time.
+const gapMin = 500 * time.Millisecond
+
+// unknown returns the time of a wait that its account does not cover. Even a whole account has only the last stay
+// in the queue, and a plain acquire may have waited before that: behind its owner, or until its place expired.
 func unknown(a *linkpb.Account, waited time.Duration) time.Duration {
-	if a != nil && !a.Partial {
+	gap := max(waited-time.Duration(a.GetSeenNanos()), 0)
+	if a != nil && !a.Partial && gap < gapMin {
 		return 0
 	}
-	return max(waited-time.Duration(a.GetSeenNanos()), 0)
+	return gap
 }
 
 func holderSpan(a *linkpb.Account) trace.SpanContext {
