@@ -92,7 +92,7 @@ func (n *network) admit(d *dial, addr string, hello *linkpb.Hello, server *incar
 	}
 	n.connect(d, addr, server, func(up *end, down *conn[*linkpb.Down, *linkpb.Up]) {
 		answer <- raft.RPCResponse{Response: welcomed{welcome: clone(welcome), end: up}}
-		handler.Link(hello, welcome, down)
+		overheard{handler, server}.Link(hello, welcome, down)
 	})
 	return true
 }

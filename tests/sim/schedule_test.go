@@ -82,6 +82,17 @@ func TestEntriesOverlapInFarSchedules(t *testing.T) {
 	})
 }
 
+func TestScheduleComparesAccounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := New(t, 2)
+		c := NewCluster(w, ConfigOf(w))
+		defer c.Close()
+		if RunSchedule(c); c.Checks.Count("accounts of several") == 0 {
+			t.Error("no wait behind several holders was compared")
+		}
+	})
+}
+
 func setting(t *testing.T, name string, otherwise uint64) uint64 {
 	v := os.Getenv(name)
 	if v == "" {

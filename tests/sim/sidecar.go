@@ -79,10 +79,12 @@ func (n *network) logIn(ctx context.Context, addr string, login *linkpb.Login) (
 			return false
 		}
 		n.connect(d, addr, server, func(up *end, down *conn[*linkpb.Down, *linkpb.Up]) {
+			conn := &tenantConn{conn: down, heard: overheardLink{DownConn: down, inc: server}}
 			handler.ServeTenant(server.ctx, clone(login), func(w *linkpb.Welcome) error {
+				conn.heard.term = w.GetTerm()
 				answer <- raft.RPCResponse{Response: welcomed{welcome: clone(w), end: up}}
 				return nil
-			}, &tenantConn{conn: down})
+			}, conn)
 		})
 		return true
 	})
@@ -98,12 +100,15 @@ func (n *network) logInAfterHandshakes(ctx context.Context, addr string, login *
 // tenantConn is the leader's end of a tenant's link. It implements link.TenantConn.
 type tenantConn struct {
 	*conn[*linkpb.Down, *linkpb.Up]
-	next []*link.Up // what NextBytes has received
+	heard overheardLink
+	next  []*link.Up // what NextBytes has received
 }
+
+func (c *tenantConn) Send(frames []*link.Down) error { return c.heard.Send(frames) }
 
 func (c *tenantConn) NextBytes() (size int, err error) {
 	if c.next == nil {
-		c.next, err = c.conn.Recv()
+		c.next, err = c.heard.Recv()
 	}
 	return proto.Size(&linkpb.UpBatch{Frames: c.next}), err
 }
