@@ -104,6 +104,20 @@ func TestEndings(t *testing.T) {
 	}
 }
 
+// The leader's account of a wait tells a holder that died from one that closed its client.
+func TestACloseForAKilledProcessIsProposedAsAnExit(t *testing.T) {
+	for killed, want := range map[bool]command.EndReason{false: command.EndReason_END_REASON_CLOSED, true: command.EndReason_END_REASON_EXITED} {
+		holdersSide(t, func(t *testing.T, s *side) {
+			a := s.opened(9 * time.Second)
+			s.holds(a, 2, "x", 7)
+			a.say(&api.SessionRequest{Request: &api.SessionRequest_End{End: &api.End{Killed: killed}}})
+			if got := s.proposal().Command.GetEnd().GetReason(); got != want {
+				t.Errorf("killed %v: got %v, want %v", killed, got, want)
+			}
+		})
+	}
+}
+
 // After a restart, the holds x and y are gone from the cluster. The client has released x, and still uses y.
 func TestEndingsOfHoldsThatAreGoneAfterARestart(t *testing.T) {
 	release, setTTL := &command.Result{Code: command.Code_CODE_OK}, &command.Result{Code: command.Code_CODE_OK, TtlNanos: 9e9}
