@@ -9,6 +9,7 @@ import (
 	"encoding/json/jsontext"
 	"errors"
 	"fmt"
+	"unicode/utf8"
 
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -46,12 +47,20 @@ func countItems(message []byte, kind protoreflect.MessageDescriptor, depth int) 
 }
 
 func decodeJSON(body []byte, into *otlp.TracesData) error {
+	if !utf8.Valid(body) {
+		return errors.New("the JSON is not UTF-8")
+	}
+	// Format refuses wrong JSON, of which protojson would take some uncounted. It also replaces half of a surrogate
+	// pair, which Node.js sends for a text that was cut, and for which protojson would refuse all spans.
+	if err := (*jsontext.Value)(&body).Format(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)); err != nil {
+		return err
+	}
 	tokens := jsontext.NewDecoder(bytes.NewBuffer(body), jsontext.AllowDuplicateNames(true))
 	for items := 0; ; {
 		inside, _ := tokens.StackIndex(tokens.StackDepth())
 		token, err := tokens.ReadToken()
 		if err != nil {
-			break // Unmarshal reports all but the end
+			break // the end
 		}
 		if inside == '[' || token.Kind() == '{' {
 			if items++; items > itemsMax {

@@ -3,6 +3,7 @@ package traceviewer
 // This file answers OTLP's exporters.
 
 import (
+	"bufio"
 	"compress/gzip"
 	"errors"
 	"fmt"
@@ -68,8 +69,12 @@ func (s *Server) exportGRPC(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// export waits for the request's turn, and then reads and remembers its spans.
+// export waits for the request's start and for its turn, and then reads and remembers its spans.
 func (s *Server) export(w http.ResponseWriter, r *http.Request, packing string, decode func([]byte, *otlp.TracesData) error) (err error) {
+	start := bufio.NewReaderSize(r.Body, streamBuffer)
+	if _, err := start.Peek(streamBuffer); err != nil && err != io.EOF { // a sender that stalls here takes nobody's turn
+		return err
+	}
 	select {
 	case s.reading <- struct{}{}:
 		defer func() { <-s.reading }()
@@ -77,7 +82,7 @@ func (s *Server) export(w http.ResponseWriter, r *http.Request, packing string, 
 		return errBusy
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(exportTimeout)) // fails if the connection is gone
-	var from io.Reader = r.Body
+	var from io.Reader = start
 	switch packing {
 	case "", "identity":
 	case "gzip":

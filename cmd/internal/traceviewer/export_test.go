@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"fmt"
+	"io"
 	"net/http/httptest"
 	"runtime"
 	"strings"
@@ -73,6 +74,9 @@ func TestExportOverHTTP(t *testing.T) {
 		{"not protobuf", protobufType, "", []byte("x"), 400, ""},
 		{"half of JSON", jsonType, "", []byte(inJSON[:500]), 400, ""},
 		{"wrong JSON", jsonType, "", []byte(`{"a": [tru, "\x"]}`), 400, ""},
+		{"half of a surrogate pair", jsonType, "", []byte(strings.Replace(inJSON, "null", `"\ud83d"`, 1)), 200, "{}"},
+		{"JSON that is not UTF-8", jsonType, "", []byte("{\"a\": \"\xff\"}"), 400, "UTF-8"},
+		{"too many after half of a number", jsonType, "", []byte(`{"a": 1e, "resourceSpans": [` + strings.Repeat("{},", itemsMax) + "{}]}"), 400, ""},
 		{"an id in base64", jsonType, "", []byte(strings.Replace(inJSON, "0000000000000001", "AAAAAAAAAAE=", 1)), 400, "hexadecimal"},
 		{"too many bytes", protobufType, "gzip", zipped(make([]byte, requestMax+1)), 400, "fewer spans"},
 		{"too many resources", protobufType, "", bytes.Repeat([]byte{0x0a, 0}, itemsMax+1), 400, "fewer spans"},
@@ -144,6 +148,23 @@ func TestARequestWithoutATurnIsToldToTryAgain(t *testing.T) {
 	})
 }
 
+func TestStalledSendersTakeNoTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(nil, 0)
+		for range requestsMax {
+			body, sender := io.Pipe()
+			defer sender.CloseWithError(io.ErrUnexpectedEOF)
+			r := httptest.NewRequest("POST", "/v1/traces", io.MultiReader(strings.NewReader(inJSON[:500]), body))
+			r.Header.Set("Content-Type", jsonType)
+			go s.ServeHTTP(httptest.NewRecorder(), r)
+		}
+		synctest.Wait()
+		if w := post(s, jsonType, "", []byte(inJSON)); w.Code != 200 {
+			t.Errorf("status %d", w.Code)
+		}
+	})
+}
+
 func TestFloodsFillOnlyTheirOwnStore(t *testing.T) {
 	heap := func() int {
 		var m runtime.MemStats
@@ -171,6 +192,14 @@ func TestFloodsFillOnlyTheirOwnStore(t *testing.T) {
 		if grown, shown := heap()-before, len(r.ready(time.Now())); grown > storeMax*5/4 || shown != 1 {
 			t.Errorf("%s: %d bytes are kept, and %d acquires shown", what, grown, shown)
 		}
+	}
+}
+
+// As a text, bytes would take four times their size before they are cut.
+func TestBytesAreNotKept(t *testing.T) {
+	value := &common.AnyValue{Value: &common.AnyValue_BytesValue{BytesValue: []byte{1}}}
+	if got := withPrefix([]*common.KeyValue{{Key: "a", Value: value}}, "a")[0].Value.GetStringValue(); got != "" {
+		t.Errorf("got %q", got)
 	}
 }
 
