@@ -139,3 +139,19 @@ func TestBusyErrorsNameTheProgram(t *testing.T) {
 		}
 	}
 }
+
+func TestATimeoutBehindAMinimumTimeSaysSo(t *testing.T) {
+	t.Parallel()
+	a := usual(t).agents[0]
+	a.types(t, "run", "--try", "--hold-at-least", "1m", "busy/kept", "--", "true").exits(0)
+	defer func() {
+		a.types(t, "admin", "force-release", "--now", "--yes", "--admin-socket", a.AdminSocket, "busy/kept").exits(0)
+	}()
+	client, err := raftlock.NewClient(raftlock.WithSocket(a.Socket))
+	must(t, err)
+	defer client.Close()
+	_, err = client.Acquire(t.Context(), raftlock.PlainAcquire{Lock: "busy/kept", Owner: "wait", Wait: 100 * time.Millisecond})
+	if !strings.Contains(fmt.Sprint(err), "minimum time of a holder that is gone") {
+		t.Errorf("got %v", err)
+	}
+}

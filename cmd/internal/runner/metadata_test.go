@@ -8,7 +8,22 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	raftlock "github.com/raftlock/raftlock/sdk/go"
 )
+
+func TestHolderHasTheMetadatasPIDIfItsAgentSeesNone(t *testing.T) {
+	metadata := map[string]string{"pid": "7", "command": "job"}
+	for want, l := range map[string]raftlock.LockInfo{
+		`"job" (pid 42) of "ann" `: {Owner: "ann", Command: "job", PID: 42, Metadata: metadata},
+		`"job" (pid 7) of "ann" `:  {Owner: "ann", Command: "job", Metadata: metadata},
+		`"ann" with token`:         {Owner: "ann", Metadata: metadata}, // of another tenant
+	} {
+		if got := holderOf(l); !strings.HasPrefix(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
 
 func TestMetadataHasOnlyTheProgramsName(t *testing.T) {
 	t.Chdir(t.TempDir())
