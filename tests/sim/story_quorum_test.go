@@ -170,7 +170,8 @@ func TestStoryAddressReused(t *testing.T) {
 		agent := c.linked("raw")
 		defer agent.Close()
 		others := c.votersBut(old)
-		c.caughtUp(others[1]) // it can be elected then, although nobody reaches it
+		time.Sleep(10 * time.Second) // a new cluster still writes entries, and the cut could leave one with only some voters
+		c.caughtUp(others[1])        // it can be elected then, although nobody reaches it
 		c.W.Net.Partition([]*Host{old.Host, others[0].Host, agent.host})
 		c.W.MoveAddr(others[1].Host.Addr(), others[0].Host)
 		early := agent.Beat() // the leader does not know yet that it is cut off
