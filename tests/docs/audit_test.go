@@ -21,7 +21,7 @@ func TestAuditPageIsTheCode(t *testing.T) {
 		want[audit.OfTenant+event] = true
 	}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[audit.Line]()) {
-		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
+		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "-" {
 			want[name] = true
 		}
 	}

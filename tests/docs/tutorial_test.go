@@ -188,7 +188,7 @@ func (sh *terminal) typesUntil(b block, e exchange) {
 }
 
 var (
-	varying = regexp.MustCompile(`\b[0-9a-f]{32}\b|  [0-9a-f]{8}\b|(term|version|token:?|keys:|process|gone for at least) +"?[\w.+-]+|uid:\d+`)
+	varying = regexp.MustCompile(`\b[0-9a-f]{32}\b|  [0-9a-f]{8}\b|(term|version|token:?|keys:|process|pid|gone for at least) +"?[\w.+-]+|uid:\d+`)
 	spaces  = regexp.MustCompile(` +`)
 )
 
