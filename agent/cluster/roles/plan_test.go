@@ -63,6 +63,7 @@ var numbers = []rule{
 
 var zones = []rule{
 	{"a standby in the right zone takes the place", "n1@a n2@b n3@c(away 10m) / n4@a n5@c", 3, "remove n3, promote n5"},
+	{"a standby in the right zone takes over from a drain", "n1@a n2@b n3@c(leaving) / n4@a n5@c", 3, "promote n5, remove n3"},
 	{"a replacement in the wrong zone is better than none", "n1@a n2@b n3@c(away 10m) / n4@a", 3, "remove n3, promote n4"},
 	{"voters move so that any zone may fail", "n1@a n2@a n3@b / n4@c", 3, "promote n4, remove n2, add n2"},
 	{"they move only while all are well", "n1@a n2@a n3@b(away 5s) / n4@c", 3, ""},
