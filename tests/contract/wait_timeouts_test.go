@@ -75,6 +75,9 @@ func (t *waitTrial) expectHolderNamed() {
 		token, err := lock.Token()
 		must(t, err)
 		want := fmt.Sprintf(`"rival" \(pid %d\) of "uid:\d+@[^"]+" with token %d in exclusive mode`, os.Getpid(), token)
+		if t.program.release.Version == "0.17.0" { // it names no program
+			want = fmt.Sprintf("with token %d", token)
+		}
 		if _, message := t.lastTimeout(lock.Name()); !regexp.MustCompile(want).MatchString(message) {
 			t.Errorf("%s: %q does not name the holder as %s", lock.Name(), message, want)
 		}
