@@ -9,9 +9,10 @@
 //
 // A change wakes only the watchers that have a prefix of its lock. The long poll names the host's
 // prefixes, so the leader sends no changes of other locks, but only its position now and then. A leader
-// may ignore the prefixes. Watchers that resume from before they joined share a second buffer, which they fill in turns.
+// may ignore the prefixes. Watchers that resume from before they joined share the pages that the hub fetches for them.
 //
 // A replica also keeps the time of each change, and can be read backwards, for "raftlock history".
 //
-// Goroutines: a Hub has one while anybody watches, and until its last poll is answered. Close ends it and waits for it.
+// Goroutines: a Hub has one while anybody watches, and until its last poll is answered. Another runs while watchers
+// wait for such pages. Close ends both, and waits for them.
 package watch

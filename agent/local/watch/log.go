@@ -110,6 +110,13 @@ func (l *changeLog[C]) bounds() (sparse, last Position) {
 	return l.sparse, l.last
 }
 
+// oldest returns the position after which the buffer has every change.
+func (l *changeLog[C]) oldest() Position {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.from
+}
+
 // Restart empties the buffer, which then collects the changes after from.
 func (l *changeLog[C]) Restart(from Position) {
 	l.mu.Lock()

@@ -53,6 +53,9 @@ func (r *Reader) Close() { r.done() }
 // At returns the position up to which the reader has returned all changes.
 func (r *Reader) At() Position { return r.at }
 
+// Skip drops the changes that the hub has by now. A list that is asked for afterwards reflects them.
+func (r *Reader) Skip() { r.at = later(r.at, r.log.Last()) }
+
 // Next returns the next changes, which may be none, or include those of other locks. It waits until
 // ctx ends. If missed is true, some changes were discarded. The reader then continues from the latest
 // change, and its watcher must list the current holds again.
@@ -61,9 +64,6 @@ func (r *Reader) Next(ctx context.Context) (changes []*linkpb.LockChange, missed
 		r.lost = false
 		return nil, true, nil
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(r.hub.open, cancel)()
 	prefixes := []string{r.prefix}
 	if r.at.Before(r.target) {
 		prefixes = nil // any change brings the reader closer
@@ -80,13 +80,17 @@ func (r *Reader) Next(ctx context.Context) (changes []*linkpb.LockChange, missed
 		r.log, r.at, r.sparse, r.target = successor, successor.Last(), Position{}, Position{}
 		return nil, true, nil
 	}
-	if !ok { // the hub's buffer does not go back that far, but the leader's may
-		if found, next, ok, err = r.log.past.after(ctx, r.hub, r.at, r.prefix); err != nil {
-			return nil, false, err
-		}
-	}
 	for _, c := range found {
 		changes = append(changes, c.change)
+	}
+	if !ok { // the hub's buffer does not go back that far, but the leader's may
+		page, err := r.log.past.page(ctx, r.hub, r.at)
+		if r.hub.open.Err() != nil {
+			return nil, false, ErrClosed
+		} else if err != nil {
+			return nil, false, err
+		}
+		changes, next, ok = page.from(r.at)
 	}
 	if ctx.Err() != nil {
 		return nil, false, ctx.Err()
