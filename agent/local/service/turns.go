@@ -1,11 +1,20 @@
 package service
 
-import "context"
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
 
-// Turns limits concurrent expensive requests, with fair queuing between users. Take blocks until a
-// slot is free or ctx ends. Call done to release the slot.
+	"github.com/raftlock/raftlock/agent/local/plain"
+	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/sleep"
+)
+
+// Turns limits concurrent expensive requests, and is fair between queues. Take blocks until a
+// slot is free or ctx ends, whose cause it then returns. Call done to release the slot.
 type Turns interface {
-	Take(ctx context.Context, identity string) (done func(), err error)
+	Take(ctx context.Context, queue string) (done func(), err error)
 }
 
 // listTurn waits for a concurrency slot for a list request.
@@ -14,6 +23,42 @@ func (s *API) listTurn(ctx context.Context, stale bool) (done func(), err error)
 	if stale && s.a.HasReplica() {
 		turns = s.cfg.LocalLists
 	}
+	ctx, cancel := Bounded(ctx)
+	defer cancel()
+	return s.takeTurn(ctx, turns, "lists")
+}
+
+// watchTurn is listTurn for the list with which a watch begins. A thousand can begin at once, and need a minute for that if
+// the leader is far away. So they have their own queue, and without a deadline they time out only while there is no leader.
+func (s *API) watchTurn(ctx context.Context) (done func(), err error) {
+	bound := s.whileLed
+	if _, hasDeadline := ctx.Deadline(); hasDeadline {
+		bound = Bounded
+	}
+	ctx, cancel := bound(ctx)
+	defer cancel()
+	return s.takeTurn(ctx, s.cfg.LeaderLists, "watches")
+}
+
+// whileLed returns a context that ends when the agent has had no leader for readTimeout.
+func (s *API) whileLed(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var checking sync.WaitGroup
+	checking.Go(func() {
+		for led := time.Now(); sleep.For(ctx, time.Second); {
+			switch reach := s.a.Reach(); {
+			case reach == api.Reason_REASON_OK:
+				led = time.Now()
+			case time.Since(led) >= readTimeout:
+				cancel(cmp.Or(plain.Unreached(reach), plain.ErrNoLeader))
+			}
+		}
+	})
+	return ctx, func() { cancel(nil); checking.Wait() }
+}
+
+// takeTurn waits in one of the calling user's queues.
+func (s *API) takeTurn(ctx context.Context, turns Turns, queue string) (done func(), err error) {
 	if turns == nil {
 		return func() {}, nil
 	}
@@ -21,11 +66,9 @@ func (s *API) listTurn(ctx context.Context, stale bool) (done func(), err error)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := Bounded(ctx)
-	defer cancel()
-	done, err = turns.Take(ctx, identity)
+	done, err = turns.Take(ctx, queue+" of "+identity)
 	if err != nil {
-		return nil, s.refusal(ctx.Err(), reads)
+		return nil, s.refusal(err, reads)
 	}
 	if err := s.admitMemory(ctx); err != nil { // check again: earlier lists may have used up the user's memory
 		done()

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"testing"
@@ -46,6 +47,66 @@ func TestListsTakeTurns(t *testing.T) {
 		_, err = s.List(t.Context(), &api.ListRequest{Prefix: string(make([]byte, 2*queryBytesMax))})
 		if _, info := infoOf(t, err); info.Reason != "INVALID" || time.Since(began) != 0 {
 			t.Errorf("much too long: %v after %v", info, time.Since(began))
+		}
+	})
+}
+
+// crowdOfWatches begins more watches than can get their turn within readTimeout. A list takes a second.
+func crowdOfWatches(t *testing.T, a *changing, s *API) (all []*told, ended chan error) {
+	s.cfg.LeaderLists, s.cfg.Identity = limit.NewTurns(), func(context.Context) (string, bool) { return "uid:7", true }
+	a.read = func(int) { time.Sleep(time.Second) }
+	all, ended = make([]*told, 60), make(chan error, 60)
+	for i := range all {
+		all[i] = &told{ctx: a.link}
+		go func() { ended <- s.Watch(&api.WatchRequest{Prefix: "quiet/"}, all[i]) }()
+	}
+	synctest.Wait()
+	return all, ended
+}
+
+// Neither an election nor the changes of a busy cluster disturb the watches that wait, and no list waits for them.
+func TestWatchesWaitWhileThereIsALeader(t *testing.T) {
+	watching(t, func(t *testing.T, a *changing, s *API) {
+		all, ended := crowdOfWatches(t, a, s)
+		began := time.Now()
+		_, err := s.List(t.Context(), &api.ListRequest{})
+		err = cmp.Or(err, s.Watch(&api.WatchRequest{History: true}, &told{ctx: t.Context(), history: true}))
+		if err != nil || time.Since(began) > 6*time.Second {
+			t.Errorf("a list and a history took %v: %v", time.Since(began), err)
+		}
+		a.cut.Store(true)
+		time.Sleep(readTimeout - 2*time.Second)
+		a.cut.Store(false)
+		for range 10 {
+			for range 1000 {
+				a.take("busy")
+				a.free("busy")
+			}
+			time.Sleep(time.Second)
+		}
+		time.Sleep(time.Minute)
+		for _, w := range all {
+			hears(t, w, "now")
+		}
+		if len(ended) > 0 {
+			t.Error(<-ended)
+		}
+	})
+}
+
+func TestWaitingWatchesLearnOfAnOutage(t *testing.T) {
+	watching(t, func(t *testing.T, a *changing, s *API) {
+		all, ended := crowdOfWatches(t, a, s)
+		a.cut.Store(true)
+		a.client.LinkDown()
+		time.Sleep(2*readTimeout + time.Second)
+		if len(ended) < len(all) {
+			t.Fatalf("%d of %d watches have ended", len(ended), len(all))
+		}
+		for range all {
+			if _, info := infoOf(t, <-ended); info.Reason != "NO_LEADER" {
+				t.Error(info)
+			}
 		}
 	})
 }
