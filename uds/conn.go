@@ -190,7 +190,8 @@ func (s *Server) serveUnary(ctx context.Context, req any, _ *grpc.UnaryServerInf
 		}
 		defer end()
 	}
-	defer s.arrivals.mark()
+	ctx, prepare := s.arrivals.forAnswer(ctx)
+	defer prepare()
 	return handle(ctx, req)
 }
 

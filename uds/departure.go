@@ -50,6 +50,22 @@ func Departure(ctx context.Context) func() (after uint64, gone bool) {
 	}
 }
 
+type prepareKey struct{}
+
+// PrepareAnswer does the work that comes between a handler's return and its answer, which can wait for backlogTimeout. A handler
+// that undoes its result if the caller has gone calls it first. It must change nothing else afterwards.
+func PrepareAnswer(ctx context.Context) {
+	if prepare, ok := ctx.Value(prepareKey{}).(func()); ok {
+		prepare()
+	}
+}
+
+// forAnswer returns the context for a handler that gives one answer. prepare must be called before that is written.
+func (a *arrivals) forAnswer(ctx context.Context) (_ context.Context, prepare func()) {
+	prepare = sync.OnceFunc(a.mark)
+	return context.WithValue(ctx, prepareKey{}, prepare), prepare
+}
+
 // mark is the latest position at which a condition held.
 type mark struct {
 	mu sync.Mutex // guards at

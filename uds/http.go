@@ -42,8 +42,9 @@ func serveHTTP(next http.Handler, a *arrivals) http.Handler {
 			return
 		}
 		defer end()
-		next.ServeHTTP(w, r)
-		a.mark() // a short answer is still in its buffer
+		ctx, prepare := a.forAnswer(r.Context())
+		next.ServeHTTP(w, r.WithContext(ctx))
+		prepare() // a short answer is still in its buffer
 	})
 }
 

@@ -36,7 +36,7 @@ func (d *Daemon) openHost() (h hostParts, err error) {
 	h.limiter = limit.New(limits)
 	h.services = service.Config{
 		Clock: d.kernel.clock, Wall: time.Now, Rand: rand.Reader, Metrics: d.opt.Telemetry.Instruments(),
-		Peer: d.kernel.peer, Identity: identity, Departure: uds.Departure, Limiter: h.limiter, Memory: requestMemory{},
+		Peer: d.kernel.peer, Identity: identity, Departure: uds.Departure, PrepareAnswer: uds.PrepareAnswer, Limiter: h.limiter, Memory: requestMemory{},
 		Concurrent: d.opt.Limits().Concurrent, Connection: uds.Connection, Caller: caller,
 		LocalLists: limit.NewTurns(), LeaderLists: limit.NewTurns(), Version: d.opt.Version, Log: d.log, KernelLimits: d.kernel.Limits(),
 	}

@@ -83,18 +83,17 @@ func WhenQueued(ctx context.Context, f func()) context.Context {
 	return context.WithValue(ctx, queuedKey{}, f)
 }
 
-type departureKey struct{}
+type hasGoneKey struct{}
 
-// WithDeparture gives Acquire and Try a function like Releaser.Departure, because a context learns of a hang-up late.
-func WithDeparture(ctx context.Context, departure func() (after uint64, gone bool)) context.Context {
-	return context.WithValue(ctx, departureKey{}, departure)
+// WithHasGone makes Acquire and Try ask whether the caller has gone before they return a grant, because a context learns
+// of a hang-up late. hasGone may block.
+func WithHasGone(ctx context.Context, hasGone func() bool) context.Context {
+	return context.WithValue(ctx, hasGoneKey{}, hasGone)
 }
 
-func callerHasGone(ctx context.Context) (gone bool) {
-	if departure, _ := ctx.Value(departureKey{}).(func() (uint64, bool)); departure != nil {
-		_, gone = departure()
-	}
-	return gone
+func callerHasGone(ctx context.Context) bool {
+	hasGone, ok := ctx.Value(hasGoneKey{}).(func() bool)
+	return ok && hasGone()
 }
 
 // Repeated returns the token of the hold that this agent has granted to an acquire, or 0 if it knows none.

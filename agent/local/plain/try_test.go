@@ -98,7 +98,7 @@ func TestRefusedTryCancelsItsEarlierGrant(t *testing.T) {
 
 func TestGrantIsCancelledIfItsCallerHasJustLeft(t *testing.T) {
 	withCluster(t, func(t *testing.T, s *cluster) {
-		ctx := WithDeparture(t.Context(), func() (uint64, bool) { return 0, true })
+		ctx := WithHasGone(t.Context(), func() bool { return true })
 		go s.c.Try(ctx, tryWith("r"), nil)
 		try := s.proposal()
 		s.applied(try, plainHeld)

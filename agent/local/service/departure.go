@@ -42,6 +42,19 @@ func hasGone(request context.Context, by plain.Releaser) bool {
 	return gone
 }
 
+// goneBeforeAnswer reports whether the caller of an acquire has left. It looks as late as it can, because the lock
+// stays taken if the caller leaves between this and the answer.
+func (s *API) goneBeforeAnswer(request context.Context) (gone bool) {
+	if s.cfg.Departure == nil {
+		return false
+	}
+	s.cfg.PrepareAnswer(request)
+	if departure := s.cfg.Departure(request); departure != nil {
+		_, gone = departure()
+	}
+	return gone
+}
+
 // unfinished reports whether a release has failed only for lack of time or room. Its read times out a little before ctx.
 func unfinished(ctx context.Context, err error) bool {
 	deadline, _ := ctx.Deadline()

@@ -2,9 +2,11 @@ package service
 
 import (
 	"context"
+	"crypto/rand"
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
@@ -37,6 +39,22 @@ func TestReleaseOutlastsItsCaller(t *testing.T) {
 		began := time.Now()
 		if err := release(a.client.Position()); err == nil || time.Since(began) != releaseLinger {
 			t.Errorf("without a leader: %v after %v", err, time.Since(began))
+		}
+	})
+}
+
+// In a flood, an answer waits for the socket's backlog. A caller that leaves meanwhile must not keep the lock.
+func TestCallerLeavesWhileItsAnswerIsPrepared(t *testing.T) {
+	withAdmin(t, func(t *testing.T, a *scripted, admin *Admin) {
+		s, gone := admin.s, false
+		s.cfg.Rand = rand.Reader
+		s.cfg.PrepareAnswer = func(context.Context) { gone = true }
+		s.cfg.Departure = func(context.Context) func() (uint64, bool) { return func() (uint64, bool) { return 0, gone } }
+		a.answer = &command.Result{Code: command.Code_CODE_OK, TtlNanos: uint64(plainTTL), Standings: []*command.Standing{{State: command.Standing_STATE_HELD, Token: 5}}}
+		_, err := s.Acquire(t.Context(), &api.AcquireRequest{Lock: "x"})
+		synctest.Wait()
+		if err == nil || len(a.proposed) != 2 || a.proposed[1].GetPlainCancel() == nil {
+			t.Errorf("%v; proposed %v", err, a.proposed)
 		}
 	})
 }

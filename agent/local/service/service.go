@@ -115,6 +115,8 @@ type Config struct {
 	Identity func(context.Context) (string, bool)
 	// Departure returns a request's plain.Releaser.Departure. It may be nil, or return nil.
 	Departure func(context.Context) func() (after uint64, gone bool)
+	// PrepareAnswer does all the waiting that would come between a handler's return and its answer. It is set if Departure is.
+	PrepareAnswer func(context.Context)
 	// Audit and Caller are as in plain.Config.
 	Audit  func(audit.Event)
 	Caller func(context.Context) audit.Caller
