@@ -72,6 +72,18 @@ func awaitTimes(t *testing.T, a *fakeagent.Agent, event string, times int) {
 	}
 }
 
+// A flood can fill the socket's backlog before the first renewal. This agent never answers a status.
+func TestHoldConnectsAtItsStart(t *testing.T) {
+	t.Parallel()
+	a, socket := startAgent(t)
+	a.SetStatus(nil)
+	p := script(t, socket, `raftlock hold --pid $$ --ttl 1h a; exec sleep 60`)
+	p.printsLine("1")
+	awaitTimes(t, a, "status", 1)
+	_ = p.cmd.Process.Kill()
+	awaitTimes(t, a, "release a 1", 1)
+}
+
 // The lock is renewed while the shell lives. When the shell has ended, the lock is free, even if
 // nobody told the background holder.
 func TestHold(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftlock/raftlock/cmd/internal/exitcode"
+	"github.com/raftlock/raftlock/internal/briefstatus"
 	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/internal/traceparent"
 	raftlock "github.com/raftlock/raftlock/sdk/go"
@@ -84,12 +85,20 @@ func RunBackgroundHolder(ctx context.Context, config string) (int, error) {
 	defer client.Close()
 	living, done := (&Process{file: os.NewFile(inheritedLine, "process"), polled: h.Polled}).While(ctx)
 	defer done()
+	h.connect(living, client)
 	if h.renew(living, client) {
 		return exitcode.Lost, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.TTL) // after one TTL the lock has expired anyway
 	defer cancel()
 	return 0, h.release(ctx, client)
+}
+
+// connect opens the connection before the first renewal needs it. By then, a flood may have filled the socket's backlog.
+func (h BackgroundHolder) connect(ctx context.Context, client *raftlock.Client) {
+	ctx, cancel := context.WithTimeout(ctx, h.untilRenewal(h.Deadline, clock()))
+	defer cancel()
+	_, _ = client.Status(briefstatus.Ask(ctx)) // if it fails, the renewal connects
 }
 
 // releasePause is the time between two tries to release a lock.
