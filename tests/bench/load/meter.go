@@ -44,6 +44,8 @@ type Meter struct {
 	Budget  time.Duration // the CPU time for which work is repeated in one turn
 	Costs   []Cost
 	Err     error
+	// AfterCommands, if set, makes the servers do at once what a turn's commands have left for later.
+	AfterCommands func() error `json:"-"`
 
 	// ask waits for a turn, and reports whether there is one. A meter without it does not wait, and cannot Repeat.
 	ask  func(what string) bool
@@ -126,6 +128,9 @@ func (m *Meter) measure(what string, items int, budget time.Duration, work func(
 	})
 	working.Wait()
 	elapsed := time.Since(begin)
+	if m.Client == 0 && m.AfterCommands != nil {
+		m.OK(m.AfterCommands())
+	}
 	memory := Use{privateMB(m.Servers...), cmp.Or(privateMB(m.Client), m.commandMB)}
 	s, c := m.rest()
 	each := 1e6 / float64(done)

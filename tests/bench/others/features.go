@@ -22,6 +22,7 @@ func measureFeature(request string, in io.Reader, out io.Writer) error {
 	}
 	return t.TakeTurns(in, out, func() {
 		if t.Client = os.Getpid(); t.Connect() {
+			t.AfterCommands = func() error { return t.App.(*application).endOtherLeases(t.Ctx) }
 			load.Features[t.Feature](t)
 			t.Repeat(load.CostBeside, 1, t.Unrelated)
 		}
@@ -35,6 +36,20 @@ func openSubject(_ context.Context, server string) (load.Subject, error) {
 	}
 	s, err := concurrency.NewSession(c, concurrency.WithTTL(int(load.LongTTL.Seconds())))
 	return &application{client: c, session: s}, err
+}
+
+// endOtherLeases revokes the leases that "etcdctl lock" leaves behind. They would expire ten seconds later, in another row's turn.
+func (a *application) endOtherLeases(ctx context.Context) error {
+	all, err := a.client.Leases(ctx)
+	if err != nil {
+		return err
+	}
+	for _, l := range all.Leases {
+		if l.ID != a.session.Lease() {
+			_, _ = a.client.Revoke(ctx, l.ID) // it fails if the lease has just expired
+		}
+	}
+	return nil
 }
 
 // Hold writes the keys that held mutexes have. To save time, it writes a hundred in a transaction.

@@ -81,8 +81,8 @@ func measureFeatures(ctx context.Context, opt options, p programs, dir string, o
 		"feature", "alone", "beside", "MB")
 	printRanked(out, "CPU time for one item in us, and memory, as servers + client. The ratio is the time at the large size, divided by that at the smaller, for the servers or the client, whichever is higher.", tables.growth,
 		"item", "large size", "smaller", "at smaller", "at large", "MB at smaller", "MB at large")
-	printRanked(out, "CPU time for one item in us, and memory, as server + client. The ratio is the agent's time, divided by that of etcd's server.", tables.etcd,
-		"item", "size", "RaftLock", "etcd", "MB", "etcd's MB")
+	printRanked(out, "CPU time for one item in us, and memory, as server + client. The ratio is the agent's time, divided by that of etcd's server. The next column is the same for the clients.", tables.etcd,
+		"client", "item", "size", "RaftLock", "etcd", "MB", "etcd's MB")
 	printRanked(out, "CPU time for one item in us, as servers + client. The ratio is this build's sum, divided by that of -before. The other ratios are those of its parts, and of the real time.", tables.before,
 		"item", "size", "now", "before", "servers", "client", "real time", "turns")
 	return cmp.Or(ctx.Err(), errors.Join(append(tables.slower, err)...))
@@ -99,7 +99,8 @@ func (r *rankings) add(f feature, c costs) {
 		}
 		item, size := f.item(k.what), fmt.Sprintf("%d %s", k.size, f.unit)
 		if theirs := c[costKey{k.what, k.size, etcd}]; theirs != nil {
-			r.etcd = append(r.etcd, rankedRow{ratio(now, theirs).Servers, []string{item, size, cpu(now), cpu(theirs), memory(now), memory(theirs)}})
+			x := ratio(now, theirs)
+			r.etcd = append(r.etcd, rankedRow{x.Servers, []string{number(x.Client), item, size, cpu(now), cpu(theirs), memory(now), memory(theirs)}})
 		}
 		if old := c[costKey{k.what, k.size, before}]; old != nil {
 			x := ratio(now, old)
