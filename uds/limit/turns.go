@@ -8,8 +8,8 @@ import (
 // atOnce is how many tasks may run at once. It is low because they share the CPUs with heartbeats.
 const atOnce = 2
 
-// Turns limits how many CPU-heavy tasks run at once, and is fair between identities. For example,
-// if one identity submits a thousand tasks, another one waits for a few of them, not for all.
+// Turns limits how many CPU-heavy tasks run at once, and is fair between queues. For example, if
+// one user's queue has a thousand tasks, another user waits for a few of them, not for all.
 //
 // Use a separate Turns for tasks that wait for the network, for example for a leader. They would
 // otherwise block local tasks.
@@ -20,8 +20,7 @@ type Turns struct {
 	of map[string]*places
 }
 
-// places is one identity's semaphore. It limits how many of that identity's tasks run or queue for
-// Turns.running.
+// places is one queue's semaphore. It limits how many of that queue's tasks run, or wait further on.
 type places struct {
 	taken   chan struct{}
 	callers int // calls of Take whose tasks have not finished
@@ -32,24 +31,27 @@ func NewTurns() *Turns {
 	return &Turns{running: make(chan struct{}, atOnce), of: make(map[string]*places)}
 }
 
-// Take waits until the identity's task may run. done must be called when the work is done. If ctx
-// ends first, Take returns the cause.
-func (t *Turns) Take(ctx context.Context, identity string) (done func(), err error) {
-	p := t.enter(identity)
+// Take waits in each of the queues, one after another, until the task may run. done must be called when the work is
+// done. If ctx ends first, Take returns the cause.
+func (t *Turns) Take(ctx context.Context, queues ...string) (done func(), err error) {
+	if len(queues) == 0 {
+		if err := wait(ctx, t.running); err != nil {
+			return nil, err
+		}
+		return func() { <-t.running }, nil
+	}
+	p := t.enter(queues[0])
 	if err := wait(ctx, p.taken); err != nil {
-		t.leave(identity)
+		t.leave(queues[0])
 		return nil, err
 	}
-	if err := wait(ctx, t.running); err != nil {
-		<-p.taken
-		t.leave(identity)
+	leave := func() { <-p.taken; t.leave(queues[0]) }
+	rest, err := t.Take(ctx, queues[1:]...)
+	if err != nil {
+		leave()
 		return nil, err
 	}
-	return func() {
-		<-t.running
-		<-p.taken
-		t.leave(identity)
-	}, nil
+	return func() { rest(); leave() }, nil
 }
 
 func wait(ctx context.Context, taken chan<- struct{}) error {
@@ -61,23 +63,23 @@ func wait(ctx context.Context, taken chan<- struct{}) error {
 	}
 }
 
-func (t *Turns) enter(identity string) *places {
+func (t *Turns) enter(queue string) *places {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p := t.of[identity]
+	p := t.of[queue]
 	if p == nil {
 		p = &places{taken: make(chan struct{}, atOnce)}
-		t.of[identity] = p
+		t.of[queue] = p
 	}
 	p.callers++
 	return p
 }
 
-func (t *Turns) leave(identity string) {
+func (t *Turns) leave(queue string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p := t.of[identity]
+	p := t.of[queue]
 	if p.callers--; p.callers == 0 {
-		delete(t.of, identity)
+		delete(t.of, queue)
 	}
 }

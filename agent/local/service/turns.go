@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -11,10 +12,10 @@ import (
 	"github.com/raftlock/raftlock/internal/sleep"
 )
 
-// Turns limits concurrent expensive requests, and is fair between queues. Take blocks until a
-// slot is free or ctx ends, whose cause it then returns. Call done to release the slot.
+// Turns limits concurrent expensive requests, and is fair between queues. Take waits in each queue in turn,
+// until a slot is free or ctx ends, whose cause it then returns. Call done to release the slot.
 type Turns interface {
-	Take(ctx context.Context, queue string) (done func(), err error)
+	Take(ctx context.Context, queues ...string) (done func(), err error)
 }
 
 // listTurn waits for a concurrency slot for a list request.
@@ -28,15 +29,21 @@ func (s *API) listTurn(ctx context.Context, stale bool) (done func(), err error)
 	return s.takeTurn(ctx, turns, "lists")
 }
 
-// watchTurn is listTurn for the list with which a watch begins. A thousand can begin at once, and need a minute for that if
-// the leader is far away. So they have their own queue, and without a deadline they time out only while there is no leader.
-func (s *API) watchTurn(ctx context.Context) (done func(), err error) {
+// watchTurn is listTurn for a page of the list with which a watch begins. A thousand can begin at once, which takes a minute
+// if the leader is far away. So they have their own queue, and without a deadline they time out only while there is no leader.
+//
+// A first page passes two more queues, so that it waits for few watches of another process, and later pages for few new
+// watches. Otherwise a busy cluster would discard the changes since the first page, and the watch would have to start over.
+func (s *API) watchTurn(ctx context.Context, first bool) (done func(), err error) {
 	bound := s.whileLed
 	if _, hasDeadline := ctx.Deadline(); hasDeadline {
 		bound = Bounded
 	}
 	ctx, cancel := bound(ctx)
 	defer cancel()
+	if first {
+		return s.takeTurn(ctx, s.cfg.LeaderLists, fmt.Sprint("process ", s.callingProcess(ctx).PID), "new watches", "watches")
+	}
 	return s.takeTurn(ctx, s.cfg.LeaderLists, "watches")
 }
 
@@ -57,8 +64,8 @@ func (s *API) whileLed(ctx context.Context) (context.Context, context.CancelFunc
 	return ctx, func() { cancel(nil); checking.Wait() }
 }
 
-// takeTurn waits in one of the calling user's queues.
-func (s *API) takeTurn(ctx context.Context, turns Turns, queue string) (done func(), err error) {
+// takeTurn waits in some of the calling user's queues.
+func (s *API) takeTurn(ctx context.Context, turns Turns, queues ...string) (done func(), err error) {
 	if turns == nil {
 		return func() {}, nil
 	}
@@ -66,7 +73,10 @@ func (s *API) takeTurn(ctx context.Context, turns Turns, queue string) (done fun
 	if err != nil {
 		return nil, err
 	}
-	done, err = turns.Take(ctx, queue+" of "+identity)
+	for i := range queues {
+		queues[i] += " of " + identity
+	}
+	done, err = turns.Take(ctx, queues...)
 	if err != nil {
 		return nil, s.refusal(err, reads)
 	}

@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftlock/raftlock/agent/local/audit"
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
+	"github.com/raftlock/raftlock/internal/sleep"
 	"github.com/raftlock/raftlock/uds/limit"
 )
 
@@ -54,7 +57,7 @@ func TestListsTakeTurns(t *testing.T) {
 // crowdOfWatches begins more watches than can get their turn within readTimeout. A list takes a second.
 func crowdOfWatches(t *testing.T, a *changing, s *API) (all []*told, ended chan error) {
 	s.cfg.LeaderLists, s.cfg.Identity = limit.NewTurns(), func(context.Context) (string, bool) { return "uid:7", true }
-	a.read = func(int) { time.Sleep(time.Second) }
+	a.read = func(int) { sleep.For(a.link, time.Second) }
 	all, ended = make([]*told, 60), make(chan error, 60)
 	for i := range all {
 		all[i] = &told{ctx: a.link}
@@ -108,5 +111,36 @@ func TestWaitingWatchesLearnOfAnOutage(t *testing.T) {
 				t.Error(info)
 			}
 		}
+	})
+}
+
+// Each list has three pages, and the leader keeps the changes of only 16 seconds.
+func TestWatchFinishesItsListBeforeOthersBegin(t *testing.T) {
+	watching(t, func(t *testing.T, a *changing, s *API) {
+		a.take("quiet/1", "quiet/2", "quiet/3", "quiet/4", "quiet/5")
+		all, _ := crowdOfWatches(t, a, s)
+		for range 100 {
+			for range 500 {
+				a.take("busy")
+				a.free("busy")
+			}
+			time.Sleep(time.Second)
+		}
+		for _, w := range all {
+			hears(t, w, "+quiet/1@1 +quiet/2@2 +quiet/3@3 +quiet/4@4 +quiet/5@5 now")
+		}
+	})
+}
+
+func TestWatchOvertakesTheCrowdOfAnotherProcess(t *testing.T) {
+	watching(t, func(t *testing.T, a *changing, s *API) {
+		var pid atomic.Int32
+		s.cfg.Caller = func(context.Context) audit.Caller { return audit.Caller{PID: pid.Load()} }
+		crowdOfWatches(t, a, s)
+		pid.Add(1)
+		w, stop := s.watch(t, &api.WatchRequest{})
+		time.Sleep(3 * time.Second)
+		hears(t, w, "now")
+		_ = stop()
 	})
 }
