@@ -69,6 +69,7 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 	if err = h.c.API.Watch(q, s); err == nil || s.begun {
 		return
 	}
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTimeout)) // the watch may have waited long for its turn
 	if code, p, later := explain(err); temporary(code) && acceptsEvents(r) {
 		count(w, p)
 		s.retry(p, later, q.After)

@@ -7,7 +7,10 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 
 	api "github.com/raftlock/raftlock/api/raftlock/v1"
@@ -182,4 +185,28 @@ func TestEventsAsTheyHappen(t *testing.T) {
 	}
 	_ = answer.Body.Close()
 	<-f.over
+}
+
+// queuedWatch fails after a long wait for its turn.
+type queuedWatch struct{ *fake }
+
+func (f queuedWatch) Watch(*api.WatchRequest, grpc.ServerStreamingServer[api.WatchResponse]) error {
+	time.Sleep(2 * answerTimeout)
+	return local(codes.Unavailable, api.Reason_REASON_NO_LEADER, "no leader")
+}
+
+func TestLateErrorOfAWatchArrives(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := config(nil)
+		c.API = queuedWatch{}
+		server := httptest.NewTestServer(t, New(c))
+		r, err := server.Client().Get("http://localhost/events")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Body.Close()
+		if r.StatusCode != http.StatusServiceUnavailable {
+			t.Error(r.Status)
+		}
+	})
 }
