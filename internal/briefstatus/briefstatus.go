@@ -6,6 +6,7 @@ package briefstatus
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/grpc/metadata"
 )
@@ -17,3 +18,13 @@ func Ask(ctx context.Context) context.Context { return metadata.AppendToOutgoing
 
 // Asked reports whether an incoming request comes from a context of Ask.
 func Asked(ctx context.Context) bool { return len(metadata.ValueFromIncomingContext(ctx, key)) > 0 }
+
+// AskOwn is like Ask, but for only what the agent knows by itself. That costs the leader nothing.
+func AskOwn(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, key, "own")
+}
+
+// AskedOwn reports whether an incoming request comes from a context of AskOwn.
+func AskedOwn(ctx context.Context) bool {
+	return slices.Contains(metadata.ValueFromIncomingContext(ctx, key), "own")
+}

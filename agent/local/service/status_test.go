@@ -151,6 +151,23 @@ func TestBriefStatusWithoutALeaderAsksNobody(t *testing.T) {
 	}
 }
 
+// Each raftlock hold asks for one.
+func TestOwnStatusAsksNobody(t *testing.T) {
+	a := &silentLeader{client: (&standIn{}).Plain()}
+	defer a.client.Close()
+	s := New(led{a}, Config{Log: slog.New(slog.DiscardHandler)})
+	sent, _ := metadata.FromOutgoingContext(briefstatus.AskOwn(t.Context()))
+	out, err := s.Status(metadata.NewIncomingContext(t.Context(), sent), &api.StatusRequest{})
+	if err != nil || !out.HasQuorum || a.asked > 0 {
+		t.Errorf("%v, %v, after %d questions", out, err, a.asked)
+	}
+}
+
+// led is an agent whose heartbeats are answered.
+type led struct{ *silentLeader }
+
+func (led) OwnStatus() *api.StatusResponse { return &api.StatusResponse{HasQuorum: true} }
+
 // Status requests have no limit. So a crowd of them must not take the places of what others
 // ask the leader.
 func TestCrowdOfStatusRequestsAsksTheLeaderOnce(t *testing.T) {

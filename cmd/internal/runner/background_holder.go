@@ -98,7 +98,7 @@ func RunBackgroundHolder(ctx context.Context, config string) (int, error) {
 func (h BackgroundHolder) connect(ctx context.Context, client *raftlock.Client) {
 	ctx, cancel := context.WithTimeout(ctx, h.untilRenewal(h.Deadline, clock()))
 	defer cancel()
-	_, _ = client.Status(briefstatus.Ask(ctx)) // if it fails, the renewal connects
+	_, _ = client.Status(briefstatus.AskOwn(ctx)) // if it fails, the renewal connects
 }
 
 // releasePause is the time between two tries to release a lock.
