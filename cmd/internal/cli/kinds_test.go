@@ -597,3 +597,15 @@ func TestNoAgentButOneOfMakeRun(t *testing.T) {
 	p.exits(69)
 	p.says("are you root (sudo)?")
 }
+
+// The watch may be in a queue with a thousand others.
+func TestWatchWaitsWhileThereIsALeader(t *testing.T) {
+	needs.Slow(t)
+	t.Parallel()
+	a, socket := startAgent(t)
+	p := start(t, socket, "watch")
+	awaitTimes(t, a, `watch "" "" 0-0`, 1)
+	time.Sleep(6 * time.Second) // beyond the default timeout
+	p.signal(syscall.SIGINT)
+	p.exits(130)
+}
