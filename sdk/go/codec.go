@@ -26,9 +26,12 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) {
 	return mem.BufferSlice{mem.NewBuffer(large, pool)}, err
 }
 
+// joined has the memory for messages that arrive in pieces. gRPC's own pool would clear a whole MiB for one of 33 KiB.
+var joined = mem.NewTieredBufferPool()
+
 // Unmarshal copies data only if it is in several pieces.
 func (codec) Unmarshal(data mem.BufferSlice, v any) error {
-	whole := data.MaterializeToBuffer(mem.DefaultBufferPool())
+	whole := data.MaterializeToBuffer(joined)
 	defer whole.Free()
 	return proto.Unmarshal(whole.ReadOnlyData(), v.(proto.Message))
 }
