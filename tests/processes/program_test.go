@@ -41,7 +41,6 @@ func (a *agent) showsProgram(t *testing.T) {
 
 // Programs take locks at one agent, and the CLI of another one names them.
 func TestHoldersHaveTheirProgramsNames(t *testing.T) {
-	t.Parallel()
 	c := usual(t)
 	a, reader := c.agents[0], c.agents[1]
 	a.takesAs(t, "program/option", raftlock.WithProgramName("checkout"))
@@ -94,7 +93,6 @@ func TestHoldersHaveTheirProgramsNames(t *testing.T) {
 }
 
 func TestLogHasOneNameForAProcess(t *testing.T) {
-	t.Parallel()
 	a := usual(t).agents[0]
 	a.takesAs(t, "one-name", raftlock.WithProgramName("shop"))
 	client, err := raftlock.NewClient(raftlock.WithSocket(a.Socket), raftlock.WithProgramName("shop"))
@@ -112,7 +110,6 @@ func TestLogHasOneNameForAProcess(t *testing.T) {
 
 // Each way of asking for a busy lock names its holder in the same words, and so does the history.
 func TestBusyErrorsNameTheProgram(t *testing.T) {
-	t.Parallel()
 	c := usual(t)
 	a, other := c.agents[0], c.agents[1]
 	client, err := raftlock.NewClient(raftlock.WithSocket(other.Socket))
@@ -141,7 +138,6 @@ func TestBusyErrorsNameTheProgram(t *testing.T) {
 }
 
 func TestATimeoutBehindAMinimumTimeSaysSo(t *testing.T) {
-	t.Parallel()
 	a := usual(t).agents[0]
 	a.types(t, "run", "--try", "--hold-at-least", "1m", "busy/kept", "--", "true").exits(0)
 	defer func() {
