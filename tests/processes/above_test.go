@@ -12,7 +12,7 @@ import (
 // the tokens above it, and keep the locks.
 func TestRestoreAbove(t *testing.T) {
 	needs.Long(t)
-	t.Parallel()
+	parallel(t)
 	c := formed(t, plan{agents: 1, expect: 1})
 	a, file := c.agents[0], filepath.Join(c.Dir, "now.snap")
 	kept := a.plainly("kept", "alice")

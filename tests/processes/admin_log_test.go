@@ -20,7 +20,7 @@ func (a *agent) logsCaller(change string) {
 
 func TestAdministratorsChangesAreLogged(t *testing.T) {
 	needs.Long(t)
-	t.Parallel()
+	parallel(t)
 	c := formed(t, plan{agents: 4, expect: 3})
 	r := c.roles()
 	a := r.voters[0]

@@ -55,7 +55,7 @@ func TestAlertsForFirewalls(t *testing.T) {
 	needs.Only(t, "idle")
 	needs.Long(t)
 	needs.Programs(t, "prometheus", "nft")
-	t.Parallel()
+	parallel(t)
 	c := formed(t, plan{agents: 4, expect: 3, forwarders: 1, apart: true})
 	p := startPrometheus(t, outagesFaster, c.agents...)
 	forwarder := c.agents[3]
@@ -108,7 +108,7 @@ func TestAlertForBlockedUDP(t *testing.T) {
 	needs.Only(t, "idle")
 	needs.Long(t)
 	needs.Programs(t, "prometheus", "nft")
-	t.Parallel()
+	parallel(t)
 	c := formed(t, plan{agents: 3, expect: 3, apart: true})
 	p := startPrometheus(t, outagesFaster, c.agents...)
 	deaf, mute := c.agents[0], c.agents[1]
@@ -130,7 +130,7 @@ func TestAlertsForDisksDrainsAndNoQuorum(t *testing.T) {
 	needs.Only(t, "idle")
 	needs.Long(t)
 	needs.Programs(t, "prometheus")
-	t.Parallel()
+	parallel(t)
 	three := plan{agents: 3, expect: 3}
 	c := newCluster(t, three)
 	for _, a := range c.agents {
@@ -205,7 +205,7 @@ func TestAlertsForStrayHostsButNotForRestarts(t *testing.T) {
 	needs.Only(t, "idle")
 	needs.Long(t)
 	needs.Programs(t, "prometheus")
-	t.Parallel()
+	parallel(t)
 	c := formed(t, plan{agents: 4, expect: 3, forwarders: 1})
 	p := startPrometheus(t, 3, c.agents...) // 10 s are left for a restart on a busy machine
 	p.calm()

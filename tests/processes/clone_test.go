@@ -28,7 +28,7 @@ func threeVoters(t *testing.T) (c *cluster, fourth *agent) {
 // A voter's machine is cloned, and the clone is started with another name and address.
 func TestClonedMachine(t *testing.T) {
 	needs.Long(t)
-	t.Parallel()
+	parallel(t)
 	c, clone := threeVoters(t)
 	original := c.roles().voters[0]
 	original.leave()
@@ -69,7 +69,7 @@ func TestClonedMachine(t *testing.T) {
 // disk has forgotten. Then two owners can hold the lock, but never with the same token.
 func TestRestoredMachine(t *testing.T) {
 	needs.Long(t)
-	t.Parallel()
+	parallel(t)
 	c, _ := threeVoters(t)
 	r := c.roles()
 	leader, restored, away := r.leader, r.voters[0], r.voters[1]

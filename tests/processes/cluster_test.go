@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -149,8 +150,26 @@ func (c *cluster) form(p plan) {
 }
 
 // shared is a cluster of five voters, a standby and a forwarder. It is for tests that
-// leave all agents running.
-var shared *cluster
+// leave all agents running, and that are not parallel.
+var (
+	shared *cluster
+	ending sync.Mutex // held by endShared
+)
+
+func endShared() {
+	ending.Lock()
+	defer ending.Unlock()
+	if shared != nil {
+		shared.end()
+		shared = nil
+	}
+}
+
+// parallel is t.Parallel. When that returns, all other tests have ended, and the shared cluster would only use CPU time.
+func parallel(t *testing.T) {
+	t.Parallel()
+	endShared()
+}
 
 // usual returns the shared cluster. If a test fails, the cluster is ended, and the next
 // test gets a new one.
@@ -174,8 +193,7 @@ func usual(t *testing.T) *cluster {
 		c.tell()
 		c.dismiss()
 		if t.Failed() {
-			c.end()
-			shared = nil
+			endShared()
 		}
 	})
 	return c

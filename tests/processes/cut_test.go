@@ -18,7 +18,7 @@ import (
 // report the same locks.
 func TestLeaderCutOff(t *testing.T) {
 	needs.Long(t)
-	t.Parallel()
+	parallel(t)
 	c := formed(t, plan{agents: 7, expect: 5, forwarders: 1, apart: true})
 	var byVoter, byForwarder []time.Duration
 	for n := range trials(t, 1) {
@@ -183,7 +183,7 @@ func stopLeader(c *cluster, n int) {
 // it, all old handles are lost, and their locks can be taken again.
 func TestMajorityGone(t *testing.T) {
 	needs.Long(t)
-	t.Parallel()
+	parallel(t)
 	c := formed(t, plan{agents: 7, expect: 5})
 	r := c.roles()
 	away := []*agent{r.leader, r.voters[2], r.voters[3]}

@@ -41,7 +41,7 @@ func saysAll(t *testing.T, agents []*agent, text string) {
 // An administrator rehearses a recovery on a copy of a voter, first with a key of its own, and then with production's.
 func TestDrillOnAClonedVoter(t *testing.T) {
 	needs.Long(t)
-	t.Parallel()
+	parallel(t)
 	c, clone := threeVoters(t)
 	production, original := slices.Clone(c.agents[:3]), c.roles().voters[0]
 	original.leave()

@@ -26,7 +26,7 @@ func (a *agent) returnsEmpty() {
 // This time no agent survives, so it follows those steps too.
 func TestEveryDiskIsLost(t *testing.T) {
 	needs.Long(t)
-	t.Parallel()
+	parallel(t)
 	c := newCluster(t, plan{agents: 2, expect: 1, forwarders: 1})
 	voter, survivor := c.agents[0], c.agents[1]
 	voter.Flags = voter.Flags[:len(voter.Flags)-2] // its last join target is the survivor
@@ -81,7 +81,7 @@ func TestEveryDiskIsLost(t *testing.T) {
 func TestOldHostOfAMovedSoleVoter(t *testing.T) {
 	needs.Only(t, "agents")
 	needs.Long(t)
-	t.Parallel()
+	parallel(t)
 	c := newCluster(t, plan{agents: 2, expect: 1})
 	old, moved := c.agents[0], c.agents[1]
 	old.start()

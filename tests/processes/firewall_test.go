@@ -53,7 +53,7 @@ func firewallCells() (cells []cell) {
 func TestFirewall(t *testing.T) {
 	needs.Long(t)
 	needs.Programs(t, "nft")
-	t.Parallel()
+	parallel(t)
 	for _, x := range firewallCells() {
 		t.Run(x.role+"/"+x.String(), func(t *testing.T) {
 			t.Parallel()
@@ -111,7 +111,7 @@ func (x cell) try(t *testing.T, c *cluster) {
 func TestPortClosedOnEveryHost(t *testing.T) {
 	needs.Long(t)
 	needs.Programs(t, "nft")
-	t.Parallel()
+	parallel(t)
 	c := formed(t, plan{agents: 3, expect: 3, apart: true})
 	r := c.roles()
 	closed := rule{"tcp", peerPort, "in", "drop", true}

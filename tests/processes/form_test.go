@@ -10,7 +10,7 @@ import (
 // Nine new agents know only addresses and --expect 5. They must form one cluster with
 // five voters.
 func TestFreshAgentsFormOneCluster(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	var took []time.Duration
 	for range trials(t, 1) {
 		t.Run("nine", func(t *testing.T) {
@@ -34,7 +34,7 @@ func TestFreshAgentsFormOneCluster(t *testing.T) {
 // many of them as --expect says, but they must not form a new cluster.
 func TestOthersAloneFoundNothing(t *testing.T) {
 	needs.Long(t)
-	t.Parallel()
+	parallel(t)
 	c := formed(t, plan{agents: 10, expect: 5, apart: true})
 	var cut []int
 	others := c.roles().others

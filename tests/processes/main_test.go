@@ -142,11 +142,8 @@ func testsMain(m *testing.M) int {
 	if err := home.run("ip", "link", "set", "lo", "up"); err != nil {
 		return complain(err)
 	}
-	code := m.Run()
-	if shared != nil {
-		shared.end()
-	}
-	return code
+	defer endShared()
+	return m.Run()
 }
 
 // initMain is the first process of a PID namespace. It mounts a /proc for the namespace,

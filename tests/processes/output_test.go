@@ -33,7 +33,7 @@ func (a *agent) unread() {
 func TestVotersWhoseLogNobodyReads(t *testing.T) {
 	needs.Only(t, "agents")
 	needs.Long(t)
-	t.Parallel()
+	parallel(t)
 	p := plan{agents: 3, expect: 3}
 	c := newCluster(t, p)
 	for _, a := range c.agents {

@@ -54,7 +54,7 @@ func (a *agent) plainly(lock, owner string) uint64 {
 // and no old token is accepted any more.
 func TestMajorityIsLost(t *testing.T) {
 	needs.Long(t)
-	t.Parallel()
+	parallel(t)
 	c := formed(t, plan{agents: 5, expect: 5})
 	r := c.roles()
 	last := r.voters[0]

@@ -24,7 +24,7 @@ import (
 func TestEveryHostIsReplacedThreeTimes(t *testing.T) {
 	needs.Only(t, "agents")
 	needs.Long(t)
-	t.Parallel()
+	parallel(t)
 	c := newCluster(t, plan{agents: 10, expect: 3, forwarders: 1})
 	first, second, third, stays := c.agents[0:3], c.agents[3:6], c.agents[6:9], c.agents[9]
 	for _, a := range first {

@@ -32,7 +32,7 @@ func (a *agent) remembers(others ...*agent) {
 // forwarder finds the recovered cluster.
 func TestJoinHostIsLost(t *testing.T) {
 	needs.Long(t)
-	t.Parallel()
+	parallel(t)
 	p := plan{agents: 4, expect: 3, forwarders: 1}
 	c := newCluster(t, p)
 	for _, a := range c.agents {

@@ -15,7 +15,7 @@ import (
 // and tokens must rise. With seven deaths, only five agents are left in the end.
 func TestDeadVotersAreReplaced(t *testing.T) {
 	needs.Long(t)
-	t.Parallel()
+	parallel(t)
 	p := plan{agents: 12, expect: 5}
 	c := newCluster(t, p)
 	for _, a := range c.agents {

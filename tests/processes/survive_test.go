@@ -18,7 +18,7 @@ import (
 // and the queue keeps its order.
 func TestVotersDieAndAgentsRestart(t *testing.T) {
 	needs.Long(t)
-	t.Parallel()
+	parallel(t)
 	var pauses []time.Duration
 	for range trials(t, 1) {
 		t.Run("trial", func(t *testing.T) {
