@@ -118,6 +118,8 @@ func TestWaitingWatchesLearnOfAnOutage(t *testing.T) {
 func TestWatchFinishesItsListBeforeOthersBegin(t *testing.T) {
 	watching(t, func(t *testing.T, a *changing, s *API) {
 		a.take("quiet/1", "quiet/2", "quiet/3", "quiet/4", "quiet/5")
+		var pid atomic.Int32 // each watch has a process of its own
+		s.cfg.Caller = func(context.Context) audit.Caller { return audit.Caller{PID: pid.Add(1)} }
 		all, _ := crowdOfWatches(t, a, s)
 		for range 100 {
 			for range 500 {

@@ -90,3 +90,25 @@ func TestRefusalHoldsOnlyForThoseThatAsked(t *testing.T) {
 		}
 	})
 }
+
+// Watchers read at different speeds, so they do not all wait for a page at the same time.
+func TestNewestPagesAreKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, p := newHost(t, false), newPast()
+		for range 2 * pastPagesMax {
+			h.change("a")
+		}
+		asks := func(after int) bool {
+			before := h.polls.Load()
+			if _, err := p.page(t.Context(), h.Hub, Position{Index: uint64(after), Number: 1}); err != nil {
+				t.Fatal(err)
+			}
+			return h.polls.Load() > before
+		}
+		for after := len(h.locks) - 1; after > 0; after-- {
+			if !asks(after) || asks(after) || len(p.pages) > pastPagesMax {
+				t.Fatalf("after %d: %d requests, and %d pages are kept", after, h.polls.Load(), len(p.pages))
+			}
+		}
+	})
+}
