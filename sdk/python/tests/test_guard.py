@@ -131,12 +131,12 @@ def test_a_stale_holder_cannot_keep_a_higher_token_out(guard, write):
     with guard.writing("a", 7):
         for thread in threads:
             thread.start()
-        eventually(lambda: guard._state.turns.lines["a"].tokens.total() == 5)
+        eventually(lambda: len(guard._state.turns.lines["a"].tokens) == 5)
     write_in_thread(guard, 7, written)
     for thread in threads:
         thread.join()
     assert written == [8]
-    assert not any(line.tokens for line in guard._state.turns.lines.values())
+    assert not guard._state.turns.lines
 
 
 def test_tokens_that_wait_in_their_order_all_write(guard):
